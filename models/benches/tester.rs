@@ -1,21 +1,21 @@
-//! A model's question at every state, whether the clients' history is
-//! linearizable, asked of our checker and of stateright's own
-//! `LinearizabilityTester`, side by side: `cargo bench -p tribunal-search --bench
-//! tester`.
+//! Benchmarks the question that a model asks at every state: is the clients' history linearizable?
+//! Compares our checker with stateright's own `LinearizabilityTester`. Run it with
+//! `cargo bench -p tribunal-search --bench tester`.
 //!
-//! 20,000 random histories of each size on a register of three values, by two
-//! clients (four operations) to four, each client with one operation at a time,
-//! some of them open in the end; in every fourth a read is corrupted. Each is
-//! ready in the form that the one who judges it takes. Processor time, the best
-//! of five turns; all must agree.
+//! The input is 20,000 random histories of each size, on a register of three values. They have from
+//! two clients (four operations) to four. Each client has one operation at a time, and some
+//! operations are still open at the end. In every fourth history, a read is corrupted. Each history
+//! is prepared in advance in the form that its checker takes. The figure is processor time, the
+//! best of five turns. All verdicts must agree.
 //!
 //! | row | what is timed |
 //! |---|---|
 //! | at once | one verdict on the whole history, by us and by stateright |
 //! | by event | the history once more from its first event on, as a model makes it: before each event what judges it is cloned, after each there is a verdict |
 //!
-//! The bars are of both rows, each against stateright at the same work. How all
-//! verdicts by us compare with stateright's last one alone is told beside it.
+//! A *bar* is the target speed-up. It applies to both rows, each against stateright doing the same
+//! work. The benchmark also reports how all our verdicts together compare with only stateright's
+//! last verdict.
 
 use std::hint::black_box;
 use std::time::Duration;
@@ -33,7 +33,7 @@ const TURNS: usize = 5;
 type Call = RegisterCall<u8>;
 type Return = RegisterReturn<u8>;
 
-/// The register, as stateright wants it.
+/// The register, as a specification for stateright.
 #[derive(Clone, Debug)]
 struct Held(u8);
 
@@ -57,14 +57,14 @@ impl SequentialSpec for Held {
     }
 }
 
-/// One history in all forms.
+/// One history, in the form that each checker takes.
 struct History {
     ours: Vec<TimedCall<Call, Return>>,
     theirs: LinearizabilityTester<u8, Held>,
     events: Vec<Event>,
 }
 
-/// What happened, to which operation or by which client.
+/// An event of a history, with its operation and its client.
 #[derive(Clone, Copy)]
 enum Event {
     Invoked(usize, u8, Call),
@@ -170,7 +170,7 @@ fn processor_time() -> Duration {
     Duration::from(time)
 }
 
-/// What a client is at.
+/// The state of a client.
 #[derive(Clone)]
 enum Client {
     Idle,
@@ -178,7 +178,8 @@ enum Client {
     Answered(usize, Return),
 }
 
-/// An atomic register is stepped at a random moment within each operation.
+/// Generates a history from an atomic register, which takes each operation's step at a random time
+/// within the operation.
 fn history(random: &mut ChaCha8Rng, operations: usize, clients: u8, bad: bool) -> History {
     let mut held = Held(0);
     let mut ours: Vec<TimedCall<Call, Return>> = Vec::new();
