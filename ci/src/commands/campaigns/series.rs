@@ -4,6 +4,8 @@
 //! A soak can be split into *shards* or *parts*, which `merge` combines. With a *swarm*, each run
 //! gets randomly chosen options, and `Steering` picks the next run from the results so far.
 
+mod soak;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,32 +15,23 @@ use anyhow::Context;
 use nix::sys::statvfs::statvfs;
 use serde::Serialize;
 use tribunal_campaign::run::FaultSource;
-use tribunal_campaign::steering::{ChosenRun, Steering};
 use tribunal_cluster::progress::RunProgress;
 use tribunal_pages::summary_page::{self, PageTop};
-use tribunal_plan::swarm::{DrawnPlan, Swarm};
 use tribunal_plan::{Plan, folder};
 use tribunal_report::coverage::{self, Choice, DrawnOption};
-use tribunal_report::files::{CAMPAIGN, LATEST, SCHEDULE, VERDICT};
+use tribunal_report::files::{CAMPAIGN, SCHEDULE, VERDICT};
 use tribunal_report::run::RunReport;
 use tribunal_report::summary::{self, Summary};
-use tribunal_terminal::exit::Conclusion;
-use tribunal_terminal::interrupt::{Interrupt, OutOfTime};
+use tribunal_terminal::interrupt::Interrupt;
 use tribunal_terminal::output::{self, CliOutput};
-use tribunal_terminal::units::{HumanTime, Time};
+use tribunal_terminal::units::HumanTime;
 
-use super::soak_part::SoakPart;
-use super::{SoakArgs, cut_run, single};
+pub use self::soak::soak;
+use super::{SoakArgs, single};
 
 /// The number of runs with the same failure that keep all their files. Later runs keep only the
 /// files for `replay`.
 const FULL_RUNS_MAX: usize = 5;
-
-/// The interval at which `soak` prints a status line without a terminal.
-const STATUS_INTERVAL: Duration = Duration::from_secs(60);
-
-/// The number of consecutive harness failures that end the series.
-const FAILURES_MAX: u32 = 3;
 
 /// The results of a series of runs, and the files that they are saved in.
 #[derive(Default, Serialize)]
@@ -99,154 +92,6 @@ pub async fn run(
     Ok(series.into_output("run"))
 }
 
-/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts. A run that
-/// is still going at the limit is cut short.
-pub async fn soak(
-    plan: &Plan,
-    args: &SoakArgs,
-    interrupt: Interrupt,
-) -> anyhow::Result<CliOutput<RunSeries>> {
-    let out = &args.common.out;
-    let (part, parts) = args.shard.unwrap_or((1, 1));
-    let (saved, earlier) = SoakPart::begin(plan, args)?;
-    let limit = Time(saved.limit);
-    let mut series = RunSeries {
-        summary: out.join("summary.txt"),
-        page: out.join("summary.html"),
-        ..RunSeries::default()
-    };
-    let mut steering = None;
-    if args.swarm {
-        let swarm = Swarm::new(args.common.options()?, plan.clone())?;
-        steering = Some(Steering::new(swarm, out, (part, parts), limit.0)?);
-    }
-    let swarm = steering.as_ref().map(Steering::swarm);
-    // List every choice with a count of 0, so that the summary also shows those that no run made.
-    for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
-        series.what.covered.add(choice, 0);
-    }
-    // If the swarm chooses the kinds of fault, a kind is required only once it has been chosen.
-    if !swarm.is_some_and(Swarm::draws_faults) {
-        series.what.missed = needed_faults(plan)?;
-    }
-    if let Some(earlier) = earlier {
-        series.what.go_on_from(earlier);
-    }
-    let time_before = series.what.time;
-    // A shard need not meet all assertions: another shard may meet them, and `merge` checks that.
-    series.what.needs_assertions = args.shard.is_none();
-    let keeps = match args.keeps_all() {
-        false => "; folders of valid runs are removed (--keep all keeps them)",
-        true => "",
-    };
-    // Shards take turns at the seeds. A restarted shard skips the seeds that it has already run.
-    let nth = |number| plan.in_series((part - 1 + (saved.runs_before + number) * parts) as u64);
-    let (first, second) = (nth(0).seed, nth(1).seed);
-    eprintln!("seeds {first}, {second}, … for {limit}{keeps}");
-    let began = Instant::now();
-    let interrupt = interrupt.with_time_limit(began, limit.0);
-    let total_time = || time_before + began.elapsed();
-    let save = |series: &RunSeries, runs: usize, is_complete| {
-        let progress = (saved.runs_before + runs, began.elapsed());
-        saved.save(&series.what, progress, is_complete)
-    };
-    save(&series, 0, false)?;
-    let (mut number, mut failures, mut printed) = (0, 0, began);
-    loop {
-        let chosen = choose_run(steering.as_mut(), nth(number));
-        let (plan, choices) = (&chosen.plan, &chosen.choices);
-        number += 1;
-        let place = format!("run {number}, seed {}", plan.seed);
-        let run_began = Instant::now();
-        let progress = RunProgress::new(run_began, Some(place));
-        let faults = chosen
-            .schedule
-            .clone()
-            .map_or(FaultSource::Plan, FaultSource::Schedule);
-        let ended = single::run(plan, faults, out, false, interrupt.clone(), progress).await;
-
-        let has_begun = matches!(&ended, Ok((report, _)) if report.load_phase().is_some());
-        // A run that never reached its load does not count if steering has an excuse for it.
-        if let Some(steering) = &mut steering
-            && !has_begun
-            && !interrupt.is_set()
-            && let Some(excuse) = steering.excuse_failed_start(&chosen)
-        {
-            eprintln!("seed {}: not counted: {excuse}", plan.seed);
-            continue;
-        }
-
-        match ended {
-            // A run that a signal interrupted proves nothing, and would make the result unknown.
-            Ok((report, _))
-                if interrupt.is_signalled() && report.verdict != Conclusion::Invalid =>
-            {
-                folder::remove(out, &report.run);
-            }
-            Ok((report, _)) if cut_run::is_cut(&report) => {
-                let cut = cut_run::describe(plan, Some(&report), run_began.elapsed());
-                series.what.add_cut_run(cut, total_time());
-                if !args.keeps_all() {
-                    folder::remove(out, &report.run);
-                }
-            }
-            Ok((report, _)) => {
-                failures = 0;
-                if let Some(steering) = &mut steering {
-                    steering.learn(&chosen, &report, began.elapsed())?;
-                    series.what.moments = Vec::from_iter(steering.summary());
-                }
-                series.add_choices(choices, plan, &report)?;
-                series.add_run(&report, choices, total_time(), args);
-            }
-            Err(error) if error.is::<OutOfTime>() => {
-                let cut = cut_run::describe(plan, None, run_began.elapsed());
-                series.what.add_cut_run(cut, total_time());
-            }
-            // An error in the first run ends the soak at once. Later errors are tolerated up to a
-            // limit.
-            Err(error) if number == 1 => return Err(error),
-            Err(error) => {
-                failures += 1;
-                eprintln!("seed {}: not counted: {error:#}", plan.seed);
-                if failures == FAILURES_MAX {
-                    return Err(error.context(format!(
-                        "{FAILURES_MAX} runs in a row could not be finished; {} lists the others",
-                        series.summary.display()
-                    )));
-                }
-            }
-        }
-        save(&series, number, false)?;
-        series.save()?;
-
-        if printed.elapsed() > STATUS_INTERVAL {
-            eprintln!("{}", series.what.heading());
-            printed = Instant::now();
-        }
-        // Do not start a run that would probably end too late.
-        let passed = began.elapsed();
-        let next = steering.as_ref().and_then(Steering::next_run_time);
-        if interrupt.is_set() || passed + next.unwrap_or(passed / number as u32) > limit.0 {
-            break;
-        }
-    }
-    let blind_runs = steering.as_ref().map_or(u32::MAX, Steering::blind_runs);
-    series.what.estimate_untried(blind_runs);
-    series.save()?;
-    save(&series, number, !interrupt.is_signalled())?;
-    if args.shard.is_some() {
-        // Another shard may have injected the missing faults; `merge` checks that.
-        series.what.missed.clear();
-    }
-    // If `latest` leads to no folder, point it at a run with the worst kind of failure.
-    let worst = series.what.kinds.first();
-    if let Some(kind) = worst.filter(|_| !out.join(LATEST).exists()) {
-        folder::point_latest(out, &kind.runs[0].run);
-    }
-    Ok(series.into_output("soak"))
-}
-
 /// Returns the kinds of fault that must take effect at least once in the series.
 fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
     if plan.series.is_steered() {
@@ -257,17 +102,6 @@ fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
         .needed_kinds(&plan.system.info, &plan.load_schedule()?);
     let needed = needed.into_iter().filter(|_| !plan.faults.has_all_kinds);
     Ok(needed.map(|kind| kind.to_string()).collect())
-}
-
-/// Chooses the next run of a soak. Without a swarm, every run has the usual plan.
-fn choose_run(steering: Option<&mut Steering>, plan: Plan) -> ChosenRun {
-    match steering {
-        Some(steering) => steering.choose(plan.seed),
-        None => ChosenRun::blind(DrawnPlan {
-            plan,
-            choices: Vec::new(),
-        }),
-    }
 }
 
 impl RunSeries {

@@ -1,0 +1,295 @@
+//! The loop of the command `soak`: chooses a run, executes it and counts its result, until the time
+//! is up. With `--shard`, several hosts share the seeds, and `merge` joins their results.
+
+use std::time::{Duration, Instant};
+
+use tribunal_campaign::run::FaultSource;
+use tribunal_campaign::steering::{ChosenRun, Steering};
+use tribunal_cluster::progress::RunProgress;
+use tribunal_plan::swarm::{DrawnPlan, Swarm};
+use tribunal_plan::{Plan, folder};
+use tribunal_report::files::LATEST;
+use tribunal_report::run::RunReport;
+use tribunal_terminal::exit::Conclusion;
+use tribunal_terminal::interrupt::{Interrupt, OutOfTime};
+use tribunal_terminal::output::CliOutput;
+use tribunal_terminal::units::Time;
+
+use super::{RunSeries, needed_faults};
+use crate::commands::campaigns::soak_part::SoakPart;
+use crate::commands::campaigns::{SoakArgs, cut_run, single};
+
+/// The interval at which a soak prints its status, as a sign of life without a terminal.
+const STATUS_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The number of consecutive harness failures that end a soak.
+const FAILURES_MAX: u32 = 3;
+
+/// Runs the campaign with increasing seeds until the time is up, whatever the verdicts. The run
+/// that is under way then is cut short.
+pub async fn soak(
+    plan: &Plan,
+    args: &SoakArgs,
+    interrupt: Interrupt,
+) -> anyhow::Result<CliOutput<RunSeries>> {
+    let mut soak = Soak::begin(plan, args, interrupt)?;
+    soak.announce();
+    soak.save_progress(false)?;
+
+    let mut printed = soak.began;
+    loop {
+        let chosen = soak.choose_run();
+        let run_began = Instant::now();
+        let ended = soak.execute(&chosen, run_began).await;
+        if let Some(excuse) = soak.excuse_failed_start(&chosen, &ended) {
+            eprintln!("seed {}: not counted: {excuse}", chosen.plan.seed);
+            continue;
+        }
+
+        match ended {
+            Ok(report) => soak.count_report(&chosen, &report, run_began.elapsed())?,
+            Err(error) => soak.count_error(&chosen, error, run_began.elapsed())?,
+        }
+        soak.save_progress(false)?;
+        soak.series.save()?;
+
+        if printed.elapsed() > STATUS_INTERVAL {
+            eprintln!("{}", soak.series.what.heading());
+            printed = Instant::now();
+        }
+        if !soak.has_time_for_another_run() {
+            return soak.finish();
+        }
+    }
+}
+
+/// The state of a soak, or of one shard, between its runs.
+struct Soak<'a> {
+    plan: &'a Plan,
+    args: &'a SoakArgs,
+    interrupt: Interrupt,
+    /// The file from which a restarted shard continues.
+    part: SoakPart,
+    series: RunSeries,
+    /// Varies the runs. `None` without a swarm.
+    steering: Option<Steering>,
+    began: Instant,
+    /// The time that a restarted shard had already spent.
+    time_before: Duration,
+    /// The number of runs that this process has begun.
+    runs: usize,
+    /// The number of harness failures since the last run that counted.
+    failures: u32,
+}
+
+impl<'a> Soak<'a> {
+    fn begin(plan: &'a Plan, args: &'a SoakArgs, interrupt: Interrupt) -> anyhow::Result<Self> {
+        let out = &args.common.out;
+        let (part, earlier) = SoakPart::begin(plan, args)?;
+        let mut steering = None;
+        if args.swarm {
+            let swarm = Swarm::new(args.common.options()?, plan.clone())?;
+            let shard = args.shard.unwrap_or((1, 1));
+            steering = Some(Steering::new(swarm, out, shard, part.limit)?);
+        }
+
+        let mut series = RunSeries {
+            summary: out.join("summary.txt"),
+            page: out.join("summary.html"),
+            ..RunSeries::default()
+        };
+        let swarm = steering.as_ref().map(Steering::swarm);
+        // List every choice with a count of 0, so that the summary also shows those that no run made.
+        for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
+            series.what.covered.add(choice, 0);
+        }
+        // If the swarm chooses the kinds of fault, a kind is required only once it has been chosen.
+        if !swarm.is_some_and(Swarm::draws_faults) {
+            series.what.missed = needed_faults(plan)?;
+        }
+        if let Some(earlier) = earlier {
+            series.what.go_on_from(earlier);
+        }
+        // A shard need not meet all assertions: another shard may meet them, and `merge` checks that.
+        series.what.needs_assertions = args.shard.is_none();
+
+        let began = Instant::now();
+        Ok(Soak {
+            plan,
+            args,
+            interrupt: interrupt.with_time_limit(began, part.limit),
+            part,
+            time_before: series.what.time,
+            series,
+            steering,
+            began,
+            runs: 0,
+            failures: 0,
+        })
+    }
+
+    fn announce(&self) {
+        let (first, second) = (self.nth_plan(0).seed, self.nth_plan(1).seed);
+        let limit = Time(self.part.limit);
+        let removal = if self.args.keeps_all() {
+            ""
+        } else {
+            "; folders of valid runs are removed (--keep all keeps them)"
+        };
+        eprintln!("seeds {first}, {second}, … for {limit}{removal}");
+    }
+
+    /// Returns the usual plan for the run of this process with this number, from 0.
+    fn nth_plan(&self, number: usize) -> Plan {
+        // Shards take turns at the seeds. A restarted shard skips the seeds that it has already run.
+        let (shard, shards) = self.args.shard.unwrap_or((1, 1));
+        let turn = self.part.runs_before + number;
+        self.plan.in_series((shard - 1 + turn * shards) as u64)
+    }
+
+    /// Chooses the next run, and counts it as begun. Without a swarm, it has the usual plan.
+    fn choose_run(&mut self) -> ChosenRun {
+        let plan = self.nth_plan(self.runs);
+        self.runs += 1;
+
+        match &mut self.steering {
+            Some(steering) => steering.choose(plan.seed),
+            None => ChosenRun::blind(DrawnPlan {
+                plan,
+                choices: Vec::new(),
+            }),
+        }
+    }
+
+    async fn execute(&self, chosen: &ChosenRun, began: Instant) -> anyhow::Result<RunReport> {
+        let place = format!("run {}, seed {}", self.runs, chosen.plan.seed);
+        let progress = RunProgress::new(began, Some(place));
+        let faults = match &chosen.schedule {
+            Some(schedule) => FaultSource::Schedule(schedule.clone()),
+            None => FaultSource::Plan,
+        };
+
+        let (out, interrupt) = (&self.args.common.out, self.interrupt.clone());
+        let (report, _) =
+            single::run(&chosen.plan, faults, out, false, interrupt, progress).await?;
+        Ok(report)
+    }
+
+    /// Returns the steering's reason not to count a run that never reached its load.
+    fn excuse_failed_start(
+        &mut self,
+        chosen: &ChosenRun,
+        ended: &anyhow::Result<RunReport>,
+    ) -> Option<&'static str> {
+        let has_begun = matches!(ended, Ok(report) if report.load_phase().is_some());
+        if has_begun || self.interrupt.is_set() {
+            return None;
+        }
+        self.steering.as_mut()?.excuse_failed_start(chosen)
+    }
+
+    /// Counts a run that has a verdict. `spent` is the time that it took.
+    fn count_report(
+        &mut self,
+        chosen: &ChosenRun,
+        report: &RunReport,
+        spent: Duration,
+    ) -> anyhow::Result<()> {
+        let out = &self.args.common.out;
+
+        // A run that a signal interrupted proves nothing, and would make the result unknown.
+        if self.interrupt.is_signalled() && report.verdict != Conclusion::Invalid {
+            folder::remove(out, &report.run);
+            return Ok(());
+        }
+
+        if cut_run::is_cut(report) {
+            let cut = cut_run::describe(&chosen.plan, Some(report), spent);
+            self.series.what.add_cut_run(cut, self.total_time());
+            if !self.args.keeps_all() {
+                folder::remove(out, &report.run);
+            }
+            return Ok(());
+        }
+
+        self.failures = 0;
+        if let Some(steering) = &mut self.steering {
+            steering.learn(chosen, report, self.began.elapsed())?;
+            self.series.what.moments = Vec::from_iter(steering.summary());
+        }
+
+        let (choices, passed) = (&chosen.choices, self.total_time());
+        self.series.add_choices(choices, &chosen.plan, report)?;
+        self.series.add_run(report, choices, passed, self.args);
+        Ok(())
+    }
+
+    /// Counts a run that ended without a verdict. Returns the error if it must end the soak.
+    fn count_error(
+        &mut self,
+        chosen: &ChosenRun,
+        error: anyhow::Error,
+        spent: Duration,
+    ) -> anyhow::Result<()> {
+        if error.is::<OutOfTime>() {
+            let cut = cut_run::describe(&chosen.plan, None, spent);
+            self.series.what.add_cut_run(cut, self.total_time());
+            return Ok(());
+        }
+
+        // An error in the first run ends the soak at once. Later errors are tolerated up to a limit.
+        if self.runs == 1 {
+            return Err(error);
+        }
+        self.failures += 1;
+        eprintln!("seed {}: not counted: {error:#}", chosen.plan.seed);
+        if self.failures == FAILURES_MAX {
+            return Err(error.context(format!(
+                "{FAILURES_MAX} runs in a row could not be finished; {} lists the others",
+                self.series.summary.display()
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns false after an interrupt, or if the next run would probably end too late.
+    fn has_time_for_another_run(&self) -> bool {
+        let passed = self.began.elapsed();
+        let planned = self.steering.as_ref().and_then(Steering::next_run_time);
+        let next = planned.unwrap_or(passed / self.runs as u32);
+        !self.interrupt.is_set() && passed + next <= self.part.limit
+    }
+
+    /// Returns the time of the whole soak, including the time before a restart.
+    fn total_time(&self) -> Duration {
+        self.time_before + self.began.elapsed()
+    }
+
+    /// Writes the file from which a restarted shard continues, and which `merge` reads.
+    fn save_progress(&self, is_complete: bool) -> anyhow::Result<()> {
+        let progress = (self.part.runs_before + self.runs, self.began.elapsed());
+        self.part.save(&self.series.what, progress, is_complete)
+    }
+
+    fn finish(mut self) -> anyhow::Result<CliOutput<RunSeries>> {
+        let blind_runs = self.steering.as_ref().map(Steering::blind_runs);
+        let summary = &mut self.series.what;
+        summary.estimate_untried(blind_runs.unwrap_or(u32::MAX));
+        self.series.save()?;
+        self.save_progress(!self.interrupt.is_signalled())?;
+
+        if self.args.shard.is_some() {
+            // Another shard may have injected the missing faults; `merge` checks that.
+            self.series.what.missed.clear();
+        }
+
+        // If `latest` leads to no folder, point it at a run with the worst kind of failure.
+        let out = &self.args.common.out;
+        if let Some(worst) = self.series.what.kinds.first()
+            && !out.join(LATEST).exists()
+        {
+            folder::point_latest(out, &worst.runs[0].run);
+        }
+        Ok(self.series.into_output("soak"))
+    }
+}
