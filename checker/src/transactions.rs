@@ -27,9 +27,10 @@
 //!
 //! # The histories
 //!
-//! [`tribunal_histories::transactions`] describes them. No value is appended to a list twice, so a
-//! read identifies the writers of what it saw. A register may be written with the same value twice.
-//! Registers begin with the header's `initial` value, and lists are empty.
+//! [`tribunal_histories::transactions`] describes the histories. No value is appended to a list
+//! twice, so a read identifies the writers of the values that it saw. A register may be written
+//! with the same value twice. Registers begin with the header's `initial` value, and lists are
+//! empty.
 //!
 //! A transaction that ended as `info` counts as committed if another one read its writes. Otherwise
 //! it is left out, because any order with it is also valid without it.
@@ -40,8 +41,8 @@
 //! order without an anomaly that the level forbids. Versions that nobody read can always come last.
 //!
 //! Under snapshot isolation, two transactions that write the same key must not overlap, even if
-//! nobody reads it. So if several appends to a list were never read, their order is as open as that
-//! of a register's writes.
+//! nobody reads the key. So if several appends to a list were never read, their order is unknown,
+//! like that of a register's writes.
 //!
 //! For registers, the order of two versions is known only if a transaction read one and wrote the
 //! other. [`check`] reports what follows without a search: an invalid verdict is certain, and a

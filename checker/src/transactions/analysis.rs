@@ -1,4 +1,9 @@
-//! Checks transactions at one level after another.
+//! Checks a history of transactions against isolation levels.
+//!
+//! `Analysis` keeps the versions and the dependency graphs, so that several levels can share them.
+//! Each check does the cheap steps first: anomalies that are not cycles, then cycles, and last a
+//! search for a version order. An *outline* is a cheap form of the dependency graph, which shows
+//! whether a forbidden cycle may exist.
 
 use std::cell::OnceCell;
 
@@ -22,10 +27,10 @@ use crate::{Limit, Limits, Verdict};
 /// isolation levels.
 pub struct Analysis<'a> {
     versions: VersionIndex<'a>,
-    /// The dependency graph for each [`ExtraOrder`], built on first use.
+    /// The outline of the dependency graph for each [`ExtraOrder`], built on first use.
     outlines: [OnceCell<BareGraph>; 3],
-    /// Their edges that lie on cycles, once a level has forbidden one. These are usually few, so
-    /// the other levels cost little.
+    /// For each of those graphs, the edges that lie on cycles, built once a level may have a
+    /// forbidden cycle. These edges are usually few, so the other levels cost little.
     cycles: [OnceCell<CyclicPart>; 3],
 }
 
@@ -43,7 +48,7 @@ pub struct DuplicateAppend {
 }
 
 impl DuplicateAppend {
-    /// The same with its place in the history.
+    /// Converts this error into one that names the transaction's place in the history.
     pub(crate) fn into_error(self, history: &History) -> HistoryError {
         let expected = "values that nothing else writes to their keys".to_owned();
         history.malformed(self.index, expected)
@@ -54,7 +59,7 @@ impl DuplicateAppend {
 pub(super) enum LevelResult {
     Holds,
     Broken(Evidence),
-    /// Neither is known. Has the limit that was reached, if any.
+    /// The level is undecided. Holds the limit that was reached, if any.
     Open(Option<Limit>),
 }
 
@@ -89,7 +94,8 @@ impl<'a> Analysis<'a> {
             self.cyclic_part(ExtraOrder::Time);
         }
 
-        // A violation of a plain level also settles its strong variants.
+        // Check the plain level of each guarantee first: a violation of it also settles its strong
+        // variants.
         let guarantees = Level::ALL.into_iter().rev().step_by(3);
         for Level { guarantee, .. } in guarantees {
             for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Time, ExtraOrder::Sessions] {
@@ -104,7 +110,7 @@ impl<'a> Analysis<'a> {
         levels
     }
 
-    /// The versions, unless they may already violate a level.
+    /// Returns the versions, or `None` if they may already violate `level`.
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
         if !self.is_free(level) || versions.is_broken || self.may_have_cycle(level) {
@@ -113,7 +119,7 @@ impl<'a> Analysis<'a> {
         Some(versions)
     }
 
-    /// Returns true if the level allows all anomalies that are not cycles.
+    /// Returns true if the history has no anomaly that `level` forbids, apart from cycles.
     fn is_free(&self, level: Level) -> bool {
         let findings = &self.versions.findings;
         findings.forbidden_at(level.guarantee).is_none()
@@ -124,12 +130,14 @@ impl<'a> Analysis<'a> {
         outline.get_or_init(|| self.versions.outline(keeps_to))
     }
 
-    /// A level ignores the edges of a stronger order, so a graph with those serves it too.
+    /// Returns a cyclic part that is already built, for `keeps_to` or a stronger order. A level
+    /// ignores the edges of a stronger order, so a graph with those edges serves it too.
     fn known_cycles(&self, keeps_to: ExtraOrder) -> Option<&CyclicPart> {
         let stronger = &self.cycles[keeps_to as usize..];
         stronger.iter().find_map(OnceCell::get)
     }
 
+    /// Returns the edges that lie on cycles, and builds them if no suitable graph exists yet.
     fn cyclic_part(&self, keeps_to: ExtraOrder) -> &CyclicPart {
         let build = || {
             let relate = |sink: &mut EdgeSink| self.versions.relate_all(keeps_to, sink);
@@ -142,6 +150,7 @@ impl<'a> Analysis<'a> {
         known.unwrap_or_else(|| self.cycles[keeps_to as usize].get_or_init(build))
     }
 
+    /// Returns false if the graph certainly has no cycle that `level` forbids.
     fn may_have_cycle(&self, level: Level) -> bool {
         match self.known_cycles(level.keeps_to) {
             Some(part) => cycles::may_exist(&part.outline, level),
@@ -149,6 +158,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
+    /// Returns the part of the graph in which to check the rules of visibility.
     fn scope_of_visibility(&self, keeps_to: ExtraOrder) -> Scope<'_> {
         let all = self.versions.all;
         let are_lists = (0..all.keys.len() as u32).all(|key| all.is_list(key));
@@ -158,6 +168,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
+    /// Returns whether `level` holds, without a witness; `None` if that is undecided.
     fn holds(&self, level: Level, budget: &Budget<'_>) -> Option<bool> {
         if !self.is_free(level) {
             return Some(false);
@@ -169,6 +180,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
+    /// Checks one level and builds its report. Searches for a version order only with a `budget`.
     pub(super) fn check_level(&self, level: Level, budget: Option<&Budget<'_>>) -> Report {
         let VersionIndex { all, findings, .. } = &self.versions;
         let finding = findings.forbidden_at(level.guarantee);
@@ -182,6 +194,7 @@ impl<'a> Analysis<'a> {
             (finding, LevelResult::Broken(cycle)) => {
                 anomalies.push(cycle.anomaly);
                 anomalies.sort_unstable();
+                // An anomaly that is not a cycle makes the simpler witness.
                 Verdict::Invalid(witness(all, finding.unwrap_or(&cycle)))
             }
             (Some(finding), _) => Verdict::Invalid(witness(all, finding)),
@@ -206,7 +219,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Checks a level, apart from the anomalies that are not cycles. Without `explains`, the
+    /// Checks a level, apart from the anomalies that are not cycles. If `explains` is false, the
     /// evidence may be empty.
     fn check_cycles(
         &self,
@@ -215,6 +228,7 @@ impl<'a> Analysis<'a> {
         explains: bool,
     ) -> LevelResult {
         let versions = &self.versions;
+        // Reads contradict each other, so there is no version order to build a graph from.
         if versions.is_broken {
             return LevelResult::Open(None);
         }
@@ -222,6 +236,7 @@ impl<'a> Analysis<'a> {
         // The full graph is built only if its cheap outline may have a forbidden cycle.
         let mut is_open = false;
         if self.may_have_cycle(level) {
+            // For these guarantees the outline is exact, and the caller needs no witness.
             if !explains && cycles::is_decided_by_kinds(level.guarantee) {
                 return LevelResult::Broken(Evidence::without_order(Vec::new()));
             }
@@ -238,7 +253,7 @@ impl<'a> Analysis<'a> {
 
         // Some levels have rules that the graph does not express.
         match level.guarantee {
-            // Any order of what depends on nothing else will do.
+            // Without a forbidden cycle, any topological order satisfies these levels.
             ReadUncommitted | ReadCommitted if !versions.is_ambiguous() => {
                 return LevelResult::Holds;
             }
@@ -265,7 +280,8 @@ impl<'a> Analysis<'a> {
     fn search_order(&self, level: Level, budget: Option<&Budget<'_>>) -> LevelResult {
         let versions = &self.versions;
         let at = |guarantee| Level { guarantee, ..level };
-        // A level without a search of its own holds if a stronger one does.
+        // A level without a search of its own holds if a stronger one does. `guessed` is the level
+        // to try with versions in real-time order, and `decided` is the level to search for.
         let (guessed, decided) = match level.guarantee {
             Prefix | SnapshotIsolation | RepeatableRead | Serializable => (level, level),
             UpdateSerializable => (level, at(Serializable)),
@@ -278,6 +294,7 @@ impl<'a> Analysis<'a> {
         let Some(budget) = budget else {
             return LevelResult::Open(None);
         };
+        // Brute force can decide the level itself, but only for a few transactions.
         if decided != level
             && let Some(small) = SmallHistory::new(versions, level)
         {
@@ -289,7 +306,7 @@ impl<'a> Analysis<'a> {
             };
         }
 
-        // A refutation of the stronger level says nothing about this one.
+        // The stronger level may be violated already. That says nothing about this level.
         let is_refuted = || !self.is_free(decided) || self.may_have_cycle(decided);
         if decided != level && is_refuted() {
             return LevelResult::Open(None);
@@ -336,7 +353,7 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// The reason for a search that ended without an answer, and reached no limit.
+/// The reason given for a search that ended without an answer, although it reached no limit.
 const UNSOUND: &str = "the checker found an order that turned out to be wrong";
 
 /// The maximum number of transactions that a witness shows in full.
@@ -363,6 +380,7 @@ pub(crate) fn analyze<'a>(
     ))
 }
 
+/// Converts evidence into a witness for the report.
 fn witness(all: &Transactions, evidence: &Evidence) -> Witness {
     let txns = &evidence.transactions;
     let shown = txns.iter().take(TRANSACTIONS_MAX);
@@ -378,7 +396,7 @@ fn witness(all: &Transactions, evidence: &Evidence) -> Witness {
     }
 }
 
-/// A report with the counts of the history, and no anomalies.
+/// Returns a report with the counts of the history, and no anomalies.
 fn base_report(all: &Transactions, verdict: Verdict<Witness>) -> Report {
     let is_read = |place: &u32| match all.does(*place) {
         MicroEffect::Reads(ReadResult::Unknown) | MicroEffect::Writes(_) => false,

@@ -1,4 +1,5 @@
-//! The anomalies by name, and the evidence for one.
+//! The isolation anomalies that the transaction checker reports, their names, and the evidence for
+//! each.
 
 use std::fmt;
 
@@ -68,7 +69,8 @@ pub enum CycleKind {
     G2Item,
 }
 
-/// By kind: the name of a plain cycle, of one through real time, and of one through a session.
+/// The names for each `CycleKind`: of a plain cycle, of one through real time, and of one through a
+/// session.
 const CYCLE_NAMES: [[&str; 3]; 5] = [
     ["G0", "G0-realtime", "G0-process"],
     ["G1c", "G1c-realtime", "G1c-process"],
@@ -100,8 +102,8 @@ impl Anomaly {
         }
     }
 
-    /// The weakest guarantees that do not allow it, where it is no cycle: Elle's, but that it
-    /// does not know of the garbage read.
+    /// Returns the weakest guarantee that forbids this anomaly; `None` for a cycle or a missing
+    /// order. The table is Elle's, except for the garbage read, which Elle does not know.
     pub(super) const fn forbidden_by(self) -> Option<Guarantee> {
         Some(match self {
             Anomaly::GarbageRead | Anomaly::DuplicateElements => Guarantee::ReadUncommitted,
@@ -129,14 +131,13 @@ impl Serialize for Anomaly {
     }
 }
 
-/// An anomaly and what shows it, in words that call the transactions T1, T2 and so
-/// on.
+/// An anomaly with its explanation, in sentences that call the transactions T1, T2 and so on.
 #[derive(Clone, Debug)]
 pub(super) struct Evidence {
     pub(super) anomaly: Anomaly,
     pub(super) why: Vec<String>,
     pub(super) transactions: Vec<u32>,
-    /// The edges of a cycle, each with the sentence at its place.
+    /// The edges of a cycle. The sentence at the same position in `why` explains each.
     pub(super) links: Vec<Link>,
 }
 
@@ -150,18 +151,19 @@ impl Evidence {
         }
     }
 
-    /// That transactions have no order.
+    /// Creates the evidence that `transactions` have no valid order.
     pub(super) fn without_order(transactions: Vec<u32>) -> Self {
         let why = "whichever write comes first, some read contradicts it";
         Evidence::new(Anomaly::NoOrder, transactions, why.to_owned())
     }
 }
 
-/// Anomalies in their order, each with what showed it first.
+/// The anomalies found so far, the simplest first, each with its first evidence.
 #[derive(Debug, Default)]
 pub(super) struct AnomalyList(pub(super) Vec<Evidence>);
 
 impl AnomalyList {
+    /// Records an anomaly, unless the list already has one of its kind.
     pub(super) fn add(&mut self, anomaly: Anomaly, transactions: &[u32], why: &dyn Fn() -> String) {
         if let Err(place) = self.search(anomaly) {
             let evidence = Evidence::new(anomaly, transactions.to_vec(), why());
@@ -169,13 +171,14 @@ impl AnomalyList {
         }
     }
 
-    /// The plainest that a guarantee does not allow.
+    /// Returns the simplest anomaly that `guarantee` forbids.
     pub(super) fn forbidden_at(&self, guarantee: Guarantee) -> Option<&Evidence> {
         let forbids = |it: Anomaly| it.forbidden_by().is_none_or(|by| guarantee.implies(by));
         self.0.iter().find(|it| forbids(it.anomaly))
     }
 
-    /// Where an anomaly is, or belongs.
+    /// Returns the position of `anomaly` in the list, or as `Err` the position at which to insert
+    /// it.
     pub(super) fn search(&self, anomaly: Anomaly) -> Result<usize, usize> {
         self.0.binary_search_by_key(&anomaly, |it| it.anomaly)
     }

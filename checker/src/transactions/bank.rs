@@ -53,7 +53,7 @@ pub const TRANSFER: &str = "transfer";
 /// The operation that reads all accounts.
 pub const READ: &str = "read";
 
-/// The operations of a bank, for the error about any other.
+/// A description of the valid operations, for the error about a malformed one.
 const EXPECTED_OPS: &str = "`transfer` with {\"from\", \"to\", \"amount\"}, between accounts that \
                             there are, or `read`, with {account: balance} where ok";
 
@@ -247,6 +247,7 @@ fn check_bank(
     })
 }
 
+/// Returns the memory that an operation takes, with its argument and its result.
 fn bytes_of(operation: &Operation) -> usize {
     let answer = match &operation.outcome {
         Outcome::Ok(value) => heap_size::value(value),
@@ -274,7 +275,8 @@ fn declared_balances(
     }
 }
 
-/// The balances of the first read that completed, and 0 for all other accounts in the history.
+/// Returns the balances of the first read that completed, and 0 for all other accounts in the
+/// history.
 fn infer_balances(operations: &[Operation]) -> BTreeMap<String, i64> {
     let mut accounts = BTreeMap::new();
     let mut first = u64::MAX;
@@ -290,6 +292,7 @@ fn infer_balances(operations: &[Operation]) -> BTreeMap<String, i64> {
         };
         let completed = operation.completed.unwrap_or(u64::MAX);
         let is_first = completed < first;
+        // This read completed earlier than all reads so far, so its balances replace theirs.
         if is_first {
             first = completed;
             accounts.values_mut().for_each(|balance| *balance = 0);
@@ -313,6 +316,7 @@ fn nearest_i64(money: Money) -> i64 {
     money.clamp(i64::MIN.into(), i64::MAX.into()) as i64
 }
 
+/// A transfer, with its parsed argument.
 struct TransferOp<'a> {
     operation: &'a Operation,
     from: String,
@@ -320,6 +324,7 @@ struct TransferOp<'a> {
     amount: Money,
 }
 
+/// A successful read of all accounts.
 #[derive(Clone, Copy)]
 struct BankRead<'a> {
     operation: &'a Operation,
@@ -340,6 +345,7 @@ struct WrongRead<'a> {
 }
 
 impl<'a> TransferOp<'a> {
+    /// Returns `None` if the argument is malformed or names an unknown account.
     fn parse(operation: &'a Operation, accounts: &BTreeMap<String, i64>) -> Option<Self> {
         let Value::Map(parts) = &operation.argument else {
             return None;
@@ -363,7 +369,7 @@ impl<'a> TransferOp<'a> {
     }
 }
 
-/// The name of an account as the key of a map.
+/// Returns the name of an account in the form that the keys of a read's map have.
 fn name_of(account: &Value) -> String {
     match account {
         Value::Text(name) => name.clone(),
@@ -374,12 +380,13 @@ fn name_of(account: &Value) -> String {
 /// The accounts, transfers and reads of a history.
 struct BankHistory<'a> {
     initial: BTreeMap<String, i64>,
-    /// False if `initial` only has the balances of the first read.
+    /// True if the options or the header gave `initial`; false if it only has the balances of the
+    /// first read.
     is_initial_declared: bool,
     total: Money,
     may_overdraw: bool,
     transfers: Vec<TransferOp<'a>>,
-    /// The successful reads, by completion.
+    /// The successful reads, sorted by completion.
     reads: Vec<BankRead<'a>>,
 }
 
@@ -395,6 +402,7 @@ impl<'a> BankHistory<'a> {
 
         let mut transfers = Vec::new();
         let mut reads = Vec::new();
+        // A null balance is well formed. `check_read` reports it as an anomaly.
         let is_balance = |value: &Value| matches!(value, Value::Int(_) | Value::Null);
         for operation in operations {
             match (&*operation.f, &operation.outcome) {

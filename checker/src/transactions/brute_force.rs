@@ -18,9 +18,10 @@ use crate::small::set_bits;
 /// The number of bits in a [`TxnSet`].
 const TRANSACTIONS_MAX: usize = 64;
 
+/// A set of transactions, with one bit for each.
 type TxnSet = u64;
 
-/// By transaction, the ones that it precedes.
+/// A relation between transactions: for each transaction, the set of those that it precedes.
 type Relation = Vec<TxnSet>;
 
 fn union(one: &Relation, other: &Relation) -> Relation {
@@ -28,12 +29,13 @@ fn union(one: &Relation, other: &Relation) -> Relation {
     pairs.map(|(one, other)| one | other).collect()
 }
 
-/// One relation and then another.
+/// Returns the composition of two relations: a step of `one`, then a step of `other`.
 fn compose(one: &Relation, other: &Relation) -> Relation {
     let row = |row: &TxnSet| set_bits(*row).fold(0, |all, middle| all | other[middle]);
     one.iter().map(row).collect()
 }
 
+/// Returns the transitive closure, by Warshall's algorithm.
 fn closure(mut relation: Relation) -> Relation {
     for middle in 0..relation.len() {
         let on = relation[middle];
@@ -55,7 +57,8 @@ fn is_cyclic(relation: Relation) -> bool {
     !is_irreflexive(&closure(relation))
 }
 
-/// The order of sessions or of real time among the transactions with these numbers.
+/// Returns the order of sessions or of real time among the transactions whose numbers are in
+/// `names`.
 fn extra_order(all: &Transactions, names: &[u32], keeps_to: ExtraOrder) -> Relation {
     let mut before = vec![0; names.len()];
     for (row, &one) in before.iter_mut().zip(names) {
@@ -80,11 +83,12 @@ struct SmallRead {
     place: u32,
     txn: usize,
     key: usize,
-    /// Its possible writers; `None` for the initial value.
+    /// The possible writers of the value that was read; `None` for the initial value.
     writers: Vec<Option<usize>>,
 }
 
-/// A partial order of each key's writers, and the writer that was chosen for each read so far.
+/// A partial order of each key's writers (`later`), and the writer that was chosen for each read so
+/// far (`seen`).
 #[derive(Clone)]
 struct VersionOrder {
     later: Vec<Relation>,
@@ -94,7 +98,7 @@ struct VersionOrder {
 /// A few transactions, and the level to check.
 pub(super) struct SmallHistory {
     level: Level,
-    /// The number of each among all.
+    /// For each transaction here, its number in the whole history.
     pub(super) names: Vec<u32>,
     /// The order of sessions or of real time, as far as the level requires it.
     before: Relation,
@@ -106,7 +110,7 @@ pub(super) struct SmallHistory {
 }
 
 impl SmallHistory {
-    /// Returns the transactions that took effect, unless there are too many.
+    /// Collects the transactions that took effect. Returns `None` if there are too many.
     pub(super) fn new(versions: &VersionIndex<'_>, level: Level) -> Option<SmallHistory> {
         let all = versions.all;
         let numbers = (0..all.txns.len() as u32).filter(|&txn| versions.took_effect[txn as usize]);
@@ -132,7 +136,7 @@ impl SmallHistory {
         Some(small)
     }
 
-    /// The number of a transaction here, if it took effect.
+    /// Returns the position of a transaction in `names`, if it took effect.
     fn number(&self, txn: u32) -> Option<usize> {
         self.names.binary_search(&txn).ok()
     }
@@ -166,6 +170,7 @@ impl SmallHistory {
             self.add_read(versions.all, read.place, vec![writer]);
         }
 
+        // An ambiguous read has several possible writers.
         for read in versions.ambiguous(key) {
             let writer = |&write: &u32| self.number(versions.writes[write as usize].txn);
             let mut writers: Vec<_> = read.writes.iter().map(writer).collect();
@@ -188,7 +193,7 @@ impl SmallHistory {
         }
     }
 
-    /// Decides whether some version order has the level; `None` if a limit was reached.
+    /// Decides whether some version order satisfies the level; `None` if a limit was reached.
     pub(super) fn holds(&self, may_run: &mut dyn FnMut() -> bool) -> Option<bool> {
         let order = VersionOrder {
             later: self.later.clone(),
@@ -202,6 +207,7 @@ impl SmallHistory {
     pub(super) fn blamed(mut self, may_run: &mut dyn FnMut() -> bool) -> Vec<u32> {
         let mut left: Vec<u32> = self.names.clone();
         for txn in 0..self.names.len() {
+            // Remove the transaction, with its own reads and all reads that may have seen it.
             let (before, writers) = (self.before.clone(), self.writers.clone());
             self.before.iter_mut().for_each(|row| *row &= !(1 << txn));
             self.before[txn] = 0;
@@ -256,7 +262,8 @@ impl SmallHistory {
         self.order_pairs(order, may_run)
     }
 
-    /// Orders all pairs of writers that fit only one way round, and then branches on another.
+    /// Orders all pairs of writers that fit only one way round, and then branches on a pair that
+    /// fits both ways.
     fn order_pairs(
         &self,
         mut order: VersionOrder,
@@ -264,6 +271,7 @@ impl SmallHistory {
     ) -> Option<bool> {
         let mut open = None;
         let mut changed = true;
+        // Ordering one pair can force another, so repeat until nothing changes.
         while std::mem::take(&mut changed) {
             open = None;
             for (key, one, other) in self.writer_pairs() {
@@ -299,7 +307,7 @@ impl SmallHistory {
         Some(false)
     }
 
-    /// All pairs of writers of the same key, each after its key.
+    /// Returns all pairs of writers of the same key, as `(key, one, other)`.
     fn writer_pairs(&self) -> impl Iterator<Item = (usize, usize, usize)> {
         let keys = self.writers.iter().copied().enumerate();
         keys.flat_map(|(key, all)| {
@@ -315,6 +323,7 @@ impl SmallHistory {
         let mut left: TxnSet = (0..self.names.len()).fold(0, |all, txn| all | 1 << txn);
         let mut order = order.clone();
         let dependencies = union(&known.seen, &known.ww);
+        // Sort topologically. Prefer a transaction that no remaining `rw` edge leads to either.
         while left != 0 {
             let is_first = |relation: &Relation, txn: usize| {
                 set_bits(left).all(|before| relation[before] >> txn & 1 == 0)
@@ -329,7 +338,7 @@ impl SmallHistory {
         order
     }
 
-    /// The relations that follow from a partial order.
+    /// Returns the relations that follow from a partial order.
     fn dependencies(&self, order: &VersionOrder) -> Dependencies {
         let none = vec![0; self.names.len()];
         let mut known = Dependencies {
@@ -352,6 +361,7 @@ impl SmallHistory {
             let Some(writer) = *writer else { continue };
             let (mine, all) = (1 << read.txn, self.writers[read.key]);
             let later = &order.later[read.key];
+            // The read missed all other writers that come after its own writer.
             let missed = writer.map_or(all, |writer| later[writer] & all) & !mine;
             known.rw[read.txn] |= missed;
 
@@ -379,6 +389,7 @@ impl SmallHistory {
         let dependencies = union(seen, ww);
         let reaches = closure(dependencies.clone());
         let then_maybe_rw = |one: &Relation| union(one, &compose(one, rw));
+        // Every other level forbids a cycle of `ww` and `wr` edges (G1c), and most forbid more.
         !is_irreflexive(&reaches)
             || match self.level.guarantee {
                 ReadUncommitted | ReadCommitted => false,
@@ -419,16 +430,19 @@ struct Dependencies {
 }
 
 impl VersionOrder {
+    /// Returns true if the order of two writers of `key` is still undecided.
     fn is_open(&self, key: usize, one: usize, other: usize) -> bool {
         let later = &self.later[key];
         (later[one] >> other | later[other] >> one) & 1 == 0
     }
 
-    /// The same order, in which `one` also writes the key before `other`.
+    /// Returns a copy of this order in which `one` also writes the key before `other`.
     fn with(&self, key: usize, one: usize, other: usize) -> VersionOrder {
         let mut order = self.clone();
         let later = &mut order.later[key];
         let after = later[other] | 1 << other;
+        // Keep the order transitive: the predecessors of `one` also precede `other` and its
+        // successors.
         for (txn, row) in later.iter_mut().enumerate() {
             if txn == one || *row >> one & 1 == 1 {
                 *row |= after;

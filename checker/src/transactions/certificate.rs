@@ -42,6 +42,7 @@ impl Analysis<'_> {
             return None;
         };
 
+        // With snapshots, each transaction is two vertices of the order.
         let halves = 1 + u32::from(level.guarantee.has_snapshots());
         let txns = order.iter().map(|&vertex| vertex / halves);
         let took_effect = txns.filter(|&txn| versions.took_effect[txn as usize]);
@@ -51,12 +52,13 @@ impl Analysis<'_> {
     }
 }
 
+/// The database of a replay, which keeps every version of every key.
 struct ReplayStore<'a> {
     all: &'a Transactions,
     nil: Nil,
     /// True if transactions that overlap may write the same key.
     may_overlap: bool,
-    /// By key, the written or appended values, each after its step.
+    /// By key, the written or appended values, as `(step of the commit, value)`.
     held: Vec<Vec<(usize, Atom)>>,
 }
 
@@ -80,6 +82,7 @@ impl Certificate {
             result.map_err(|why| format!("transaction {index}, step {now}: {why}"))?;
         }
 
+        // The order must contain every committed transaction.
         let mut txns = all.txns.iter().zip(replay.has_ended);
         match txns.find(|(txn, has_ended)| txn.fate == TxnOutcome::Committed && !has_ended) {
             Some((txn, _)) => Err(format!("transaction {} is missing", txn.invoked)),
@@ -169,6 +172,7 @@ impl ReplayStore<'_> {
             let held = &self.held[key as usize];
             let visible = held.partition_point(|&(step, _)| step <= since);
             let seen = match all.does(place) {
+                // First committer wins: another transaction wrote the key after this snapshot.
                 MicroEffect::Writes(_) if visible < held.len() && !self.may_overlap => {
                     return Err(format!("{} was written meanwhile", all.name(key)));
                 }

@@ -27,13 +27,13 @@ use super::nonadjacent;
 /// The number of edges that the search for the shortest cycle of a kind may visit.
 const EDGES_MAX: u64 = 50_000_000;
 
-/// A read-write edge of a transaction that only reads, where that matters.
+/// A read-write edge of a transaction that only reads. Only update serializability marks these.
 pub(super) const RO: EdgeMask = 128;
-/// Read-write edges of all.
+/// The read-write edges of any transaction, read-only or not.
 const ANY_RW: EdgeMask = RW | RO;
 
 pub(super) enum CycleResult {
-    /// There is none.
+    /// No forbidden cycle exists.
     None,
     /// The positions of the edges of the simplest cycle, in order.
     Cycle(Vec<u32>),
@@ -41,7 +41,7 @@ pub(super) enum CycleResult {
     Ended,
 }
 
-/// The edges that a level has beside those of versions.
+/// Returns the kinds of edges that a level has in addition to the dependencies between versions.
 pub(super) const fn extra_edges(keeps_to: ExtraOrder) -> EdgeMask {
     match keeps_to {
         ExtraOrder::Nothing => ON,
@@ -50,8 +50,9 @@ pub(super) const fn extra_edges(keeps_to: ExtraOrder) -> EdgeMask {
     }
 }
 
-/// The edges that say what one version owes another: an update that is lost may have come
-/// later than the next version.
+/// Returns the kinds of dependency edges, other than read-write, that count under a guarantee. `UW`
+/// edges count only if it forbids lost updates: a lost update may have come later than the next
+/// version.
 fn dependencies(guarantee: Guarantee) -> EdgeMask {
     match guarantee {
         ReadUncommitted => WW,
@@ -60,8 +61,8 @@ fn dependencies(guarantee: Guarantee) -> EdgeMask {
     }
 }
 
-/// The closed ways that a guarantee forbids; of some guarantees not all of them, and of others
-/// more than it forbids.
+/// Returns the rule for the closed walks that a guarantee forbids. For some guarantees the rule
+/// misses some forbidden walks, and for others it also matches allowed ones.
 fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     let back = dependencies(guarantee) | extra;
     match guarantee {
@@ -73,7 +74,8 @@ fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
                 _ => (kind & back != 0).then_some(0),
             })
         }
-        // And each after something that was seen (Cerone et al. 2017, fig. 4).
+        // In addition, each read-write edge must follow a write-read, session or real-time edge
+        // (Cerone et al. 2017, fig. 4).
         Prefix => WalkRule::new(2, |state, kind| match kind {
             RW => (state == 1).then_some(0),
             ON => Some(state),
@@ -98,6 +100,7 @@ pub(super) fn may_exist(links: &BareGraph, level: Level) -> bool {
 
 /// Finds the simplest cycle that the level forbids.
 pub(super) fn find(graph: &TxnGraph, level: Level) -> CycleResult {
+    // Prefer a cycle that needs no session or real-time edges.
     for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Sessions, ExtraOrder::Time] {
         if keeps_to > level.keeps_to {
             break;
@@ -129,7 +132,8 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         }
     }
 
-    // Only these forbid cycles with read-write edges.
+    // Only prefix consistency, and the guarantees from parallel snapshot isolation up, forbid
+    // cycles with read-write edges.
     if !guarantee.implies(ParallelSnapshotIsolation) && guarantee != Prefix {
         return CycleResult::None;
     }
@@ -174,12 +178,12 @@ fn find_with_rw(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> Cycl
     }
 }
 
-/// The name of a cycle, by its edges.
+/// Returns the anomaly that a cycle is, judging by the kinds of its edges.
 pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
     let kinds = edges.iter().map(|&at| graph.edges[at as usize].kind);
     let all = kinds.clone().fold(0, |all, kind| all | kind);
     let is_anti = |kind: EdgeMask| kind & ANY_RW != 0;
-    // What leads on belongs to the edge before.
+    // An `ON` edge only continues the edge before it, so it is not a step of its own.
     let steps: Vec<EdgeMask> = kinds.filter(|&kind| kind != ON).collect();
     let count = steps.iter().filter(|&&kind| is_anti(kind)).count();
     let next = steps.iter().cycle().skip(1);
@@ -201,7 +205,7 @@ pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
     }
 }
 
-/// The shortest cycle with this edge, and otherwise with edges of these kinds.
+/// Returns the shortest cycle through the edge `closing` whose other edges are of the kinds `back`.
 pub(super) fn shortest_through(graph: &TxnGraph, closing: u32, back: EdgeMask) -> Option<Vec<u32>> {
     let whole = graph.components(back | graph.edges[closing as usize].kind);
     let mut search = CycleSearch::new(graph, &whole, back, None);
@@ -209,8 +213,8 @@ pub(super) fn shortest_through(graph: &TxnGraph, closing: u32, back: EdgeMask) -
     Some(search.cycle(closing))
 }
 
-/// The shortest cycle of edges of these `kinds` that one of the kind `closing`
-/// closes.
+/// Returns the shortest cycle that consists of an edge of the kinds `closing` and a path back along
+/// edges of these `kinds`.
 pub(super) fn shortest(
     graph: &TxnGraph,
     sccs: &SccMap,
@@ -223,21 +227,22 @@ pub(super) fn shortest(
     }
 }
 
-/// A place for each vertex, such that edges of these kinds, which make no
-/// cycle, lead to later ones; close to the order of invocation.
+/// Returns each vertex's rank in a topological order that is close to the order of invocation. Only
+/// edges of these `kinds` count, and they must have no cycle.
 pub(super) fn topo_ranks(graph: &TxnGraph, kinds: EdgeMask) -> Vec<u32> {
     let txns: Vec<u32> = (0..graph.transactions).collect();
     let order = toposort(&txns, &[&graph.outline()], kinds);
     positions(&order, graph.vertices() as usize)
 }
 
+/// A breadth-first search for a short cycle, from one closing edge after another.
 struct CycleSearch<'a> {
     graph: &'a TxnGraph,
-    /// No cycle leaves its component.
+    /// The strongly connected components. No cycle leaves its component.
     sccs: &'a SccMap,
     /// The kinds of edges that may lead back to the start of the closing edge.
     back: EdgeMask,
-    /// A topological order of those edges, if they have one.
+    /// A topological order of the `back` edges, if they have one.
     ranks: Option<Vec<u32>>,
     /// By vertex, the last search that reached it.
     reached: Vec<BfsEntry>,
@@ -245,6 +250,7 @@ struct CycleSearch<'a> {
     visited: u64,
 }
 
+/// Records that search number `search` reached a vertex at `distance`, through the edge `by`.
 #[derive(Clone, Copy, Default)]
 struct BfsEntry {
     search: u32,
@@ -265,7 +271,8 @@ impl<'a> CycleSearch<'a> {
         }
     }
 
-    /// The shortest cycle that an edge of these kinds closes, of those that are tried.
+    /// Returns the shortest cycle that an edge of the kinds `closing` closes. If the search reaches
+    /// its limit, returns the shortest so far.
     fn shortest(mut self, closing: EdgeMask) -> CycleResult {
         let mut best: Option<Vec<u32>> = None;
         let mut length = u32::MAX;
@@ -278,6 +285,7 @@ impl<'a> CycleSearch<'a> {
                 length = transactions;
                 best = Some(self.cycle(at));
             }
+            // No cycle has fewer than two transactions.
             if length <= 2 {
                 break;
             }
@@ -288,12 +296,14 @@ impl<'a> CycleSearch<'a> {
         best.map_or(CycleResult::None, CycleResult::Cycle)
     }
 
+    /// Returns false if the topological order rules out a path from `from` to `to`.
     fn may_lead(&self, from: u32, to: u32) -> bool {
         let ranks = self.ranks.as_ref();
         ranks.is_none_or(|ranks| ranks[from as usize] < ranks[to as usize])
     }
 
-    /// The number of transactions in the shortest cycle with this edge, if it is below `fewer`.
+    /// Returns the number of transactions in the shortest cycle with this edge, if it is below
+    /// `fewer`.
     fn cycle_length(&mut self, closing: &Edge, fewer: u32) -> Option<u32> {
         self.searches += 1;
         self.reach(closing.to, self.weight(closing.to), u32::MAX);
@@ -316,6 +326,7 @@ impl<'a> CycleSearch<'a> {
                     continue;
                 }
                 self.reach(to, distance + weight, at);
+                // A junction adds no length, so it goes to the front of the queue (0-1 BFS).
                 match weight {
                     0 => queue.push_front(to),
                     _ => queue.push_back(to),
@@ -325,7 +336,8 @@ impl<'a> CycleSearch<'a> {
         None
     }
 
-    /// Only transactions count towards the length of a cycle, and junctions do not.
+    /// Returns the length that a vertex adds to a cycle: 1 for a transaction, and 0 for a junction,
+    /// which only joins edges.
     fn weight(&self, vertex: u32) -> u32 {
         u32::from(self.graph.is_transaction(vertex))
     }
@@ -343,7 +355,7 @@ impl<'a> CycleSearch<'a> {
         };
     }
 
-    /// The cycle that was just found, from its closing edge on.
+    /// Returns the edges of the cycle that was just found, beginning with its closing edge.
     fn cycle(&self, closing: u32) -> Vec<u32> {
         let Edge { from, to, .. } = self.graph.edges[closing as usize];
         let mut edges = Vec::new();

@@ -1,4 +1,7 @@
-//! A cycle in words.
+//! Explains a dependency cycle in sentences, for the witness of an anomaly.
+//!
+//! A *step* leads from one transaction to the next. It may take several edges, because the graph
+//! also has junctions: vertices that only join edges.
 
 use tribunal_histories::Value;
 use tribunal_histories::transactions::Transactions;
@@ -10,12 +13,13 @@ use super::versions::show_write;
 use super::witness::Link;
 use crate::brief;
 
-/// A step of a cycle: one transaction stands before another. Its first edge and its last one.
+/// A step of a cycle, from one transaction to the next, as its first edge and its last edge.
 pub(super) type CycleStep = [Edge; 2];
 
-/// The name of a cycle with these edges, and why each of its transactions stands before the next.
+/// Returns the evidence for a cycle: its anomaly, and why each transaction precedes the next.
 pub(super) fn evidence(all: &Transactions, graph: &TxnGraph, cycle: &[u32]) -> Evidence {
     let mut edges: Vec<Edge> = cycle.iter().map(|&at| graph.edges[at as usize]).collect();
+    // Begin the cycle at a transaction, not at a junction.
     let first = edges.iter().position(|it| graph.is_transaction(it.from));
     edges.rotate_left(first.unwrap_or(0));
     let steps = merge_steps(all, between_transactions(graph, &edges));
@@ -39,7 +43,8 @@ pub(super) fn of_steps(all: &Transactions, anomaly: Anomaly, steps: &[CycleStep]
 }
 
 impl Evidence {
-    /// The number in the name of a transaction: T1, T2 and so on. Adds a new transaction.
+    /// Returns the number in the name of a transaction: T1, T2 and so on. Adds the transaction to
+    /// the evidence if it is new.
     pub(super) fn label(&mut self, txn: u32) -> usize {
         let place = self.transactions.iter().position(|&it| it == txn);
         place.unwrap_or_else(|| {
@@ -60,6 +65,7 @@ impl Evidence {
     }
 }
 
+/// Splits a path into steps, each from one transaction to the next.
 fn between_transactions(graph: &TxnGraph, edges: &[Edge]) -> Vec<CycleStep> {
     let is_over = |edge: &Edge, _: &Edge| !graph.is_transaction(edge.to);
     let ends = |edges: &[Edge]| Some([*edges.first()?, *edges.last()?]);
@@ -86,7 +92,8 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
     let mut shorter: Vec<CycleStep> = Vec::new();
     for step in steps {
         match shorter.last_mut() {
-            // A single transaction shows nothing.
+            // Do not merge a step that would lead from a transaction to itself, which explains
+            // nothing.
             Some(last) if continues(last, &step) && last[0].from != step[1].to => last[1] = step[1],
             _ => shorter.push(step),
         }
@@ -94,7 +101,8 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
     shorter
 }
 
-/// The link that a step is, and a sentence that says why it exists.
+/// Returns the link for a step, and a sentence that says why it exists. `from` and `to` are the
+/// numbers in the names T1, T2 and so on.
 fn explain(
     all: &Transactions,
     [front, back]: &CycleStep,
@@ -154,6 +162,7 @@ fn describe_dependency(
         return format!("T{from} {wrote} {first} to key {name} before T{to} {wrote} {second}");
     }
 
+    // The remaining kinds are read-write edges. For a register, also say which value was read.
     let read = match all.shown(places[0]) {
         Value::List(mut micro) if !is_list => {
             format!(

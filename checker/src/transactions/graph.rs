@@ -15,7 +15,7 @@ use tribunal_histories::transactions::Transactions;
 use super::versions::TxnOp;
 use crate::sort::bucket_sort;
 
-/// Sets of kinds of edges.
+/// A set of kinds of edges, with one bit for each kind.
 pub(super) type EdgeMask = u8;
 /// Write-write: one version directly follows another, or comes later.
 pub(super) const WW: EdgeMask = 1;
@@ -23,28 +23,28 @@ pub(super) const WW: EdgeMask = 1;
 pub(super) const WR: EdgeMask = 2;
 /// Read-write (anti-dependency): a version was read, and a later one written.
 pub(super) const RW: EdgeMask = 4;
-/// Real time: one completed before the other began.
+/// Real time: one transaction completed before the other began.
 pub(super) const RT: EdgeMask = 8;
-/// From a vertex between transactions on; it belongs to the edge before.
+/// Onward: an edge that leaves a junction. It continues the edge before it.
 pub(super) const ON: EdgeMask = 16;
-/// Session order: one is its client's next after the other.
+/// Session order: the second transaction is its client's next after the first.
 pub(super) const SO: EdgeMask = 32;
-/// Write-write, unless updates may be lost: who wrote upon what it had read wrote the next
-/// version.
+/// Write-write, unless updates may be lost: a transaction that read a version and then wrote the
+/// key is taken to have written the next version.
 pub(super) const UW: EdgeMask = 64;
 
-/// No micro-operation.
+/// The placeholder for the micro-operation of an edge's end that has none.
 pub(super) const NOWHERE: u32 = u32::MAX;
 
-/// That one vertex stands before another.
+/// An edge of the graph: the vertex `from` must precede the vertex `to`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) kind: EdgeMask,
-    /// The micro-operation of the one in front that shows it.
+    /// The micro-operation of `from` that causes the edge.
     pub(super) front: u32,
-    /// The micro-operation of the other.
+    /// The micro-operation of `to` that causes the edge.
     pub(super) back: u32,
 }
 
@@ -61,18 +61,18 @@ impl Edge {
     }
 }
 
-/// The graph: transactions by number, then the vertices between them.
+/// The dependency graph. Its vertices are the transactions, by number, and then the junctions.
 #[derive(Clone)]
 pub(super) struct TxnGraph {
     pub(super) transactions: u32,
-    /// Edges, by where they begin.
+    /// The edges, sorted by the vertex at which they begin.
     pub(super) edges: Vec<Edge>,
-    /// Where those of each vertex begin among them.
+    /// By vertex, the position of its first edge in `edges`.
     begins: Vec<u32>,
 }
 
 impl TxnGraph {
-    /// Edges that begin at the same vertex keep their order.
+    /// Builds a graph from its edges. Edges that begin at the same vertex keep their order.
     pub(super) fn new(transactions: u32, vertices: u32, edges: Vec<Edge>) -> Self {
         let (begins, edges) = bucket_sort(vertices as usize, edges.iter().map(|it| (it.from, *it)));
         TxnGraph {
@@ -86,7 +86,7 @@ impl TxnGraph {
         self.begins.len() as u32 - 1
     }
 
-    /// The edges from a vertex, by place.
+    /// Returns the positions in `edges` of the edges that leave a vertex.
     pub(super) fn edges_from(&self, vertex: u32) -> Range<u32> {
         self.begins[vertex as usize]..self.begins[vertex as usize + 1]
     }
@@ -109,14 +109,15 @@ impl TxnGraph {
     }
 }
 
-/// The same without what shows an edge: a fifth of the size, to see whether there is a cycle.
+/// The *outline* of a graph: its edges without their micro-operations. It is a fifth of the size,
+/// and is enough to see whether there is a cycle.
 pub(super) struct BareGraph {
     begins: Vec<u32>,
-    /// Where each leads, with the number of its kind above that.
+    /// The edges, each packed as its target vertex, with the number of its kind in the top bits.
     links: Vec<u32>,
 }
 
-/// The bits of a link that say where it leads.
+/// The number of low bits of a link that hold its target vertex.
 const TO_BITS: u32 = 29;
 
 const fn pack_link(to: u32, kind: EdgeMask) -> u32 {
@@ -128,13 +129,13 @@ impl BareGraph {
         self.begins.len() as u32 - 1
     }
 
-    /// The links from a vertex, by place.
+    /// Returns the positions in `links` of the edges that leave a vertex.
     #[inline]
     pub(super) fn edges_from(&self, vertex: u32) -> Range<u32> {
         self.begins[vertex as usize]..self.begins[vertex as usize + 1]
     }
 
-    /// Where one leads, and as what.
+    /// Returns the target and the kind of the edge at a position.
     #[inline]
     pub(super) fn link(&self, at: u32) -> (u32, EdgeMask) {
         let link = self.links[at as usize];
@@ -142,9 +143,9 @@ impl BareGraph {
     }
 }
 
-/// Sorts the vertices along the edges of these kinds, and otherwise as in `txns`. Junctions come as
-/// early as they can. Cycles are left out, with all that follows them. The first graph has all
-/// vertices.
+/// Sorts the vertices topologically along the edges of the kinds `along`, and otherwise as in
+/// `txns`. Junctions come as early as they can. Cycles are left out, with all vertices that follow
+/// them. The first graph must have all vertices.
 pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
     let leads = |vertex: u32| {
         let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
@@ -152,6 +153,7 @@ pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> 
         links.filter_map(move |(to, kind)| (kind & along != 0).then_some(to))
     };
     let vertices = graphs[0].vertices();
+    // By vertex, the number of predecessors that are not placed yet.
     let mut before = vec![0_u32; vertices as usize];
     for to in (0..vertices).flat_map(leads) {
         before[to as usize] += 1;
@@ -179,6 +181,7 @@ pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> 
     order
 }
 
+/// Inverts an order: returns the position of each vertex in it.
 pub(super) fn positions(order: &[u32], vertices: usize) -> Vec<u32> {
     let mut positions = vec![0; vertices];
     for (place, &vertex) in (0..).zip(order) {
@@ -187,24 +190,25 @@ pub(super) fn positions(order: &[u32], vertices: usize) -> Vec<u32> {
     positions
 }
 
-/// What may follow what on a way: a state for each vertex, and what each kind of edge makes of
-/// it.
+/// A small automaton that says which edges may follow which on a walk. A walk is in one of a few
+/// states, and each kind of edge either changes the state or is not allowed.
 pub(super) struct WalkRule {
     pub(super) states: u32,
-    /// By state, and by the number of the kind.
+    /// The next state, by the current state and by the number of the edge's kind.
     next: [[u8; 8]; 2],
 }
 
-/// An edge that may not be taken.
+/// The entry of `next` for an edge that may not be taken.
 const CLOSED: u8 = u8::MAX;
 
 impl WalkRule {
-    /// Along all edges of these kinds.
+    /// Creates a rule that allows all edges of these kinds, in any order.
     pub(super) fn along(kinds: EdgeMask) -> WalkRule {
         WalkRule::new(1, |_, kind| (kind & kinds != 0).then_some(0))
     }
 
-    /// By what each kind of edge makes of each state.
+    /// Creates a rule from its transition function. `next` returns `None` for an edge that may not
+    /// be taken.
     pub(super) fn new(states: u32, next: impl Fn(u8, EdgeMask) -> Option<u8>) -> WalkRule {
         let mut walk = WalkRule {
             states,
@@ -226,6 +230,7 @@ impl WalkRule {
     }
 }
 
+/// The strongly connected component (SCC) of each vertex.
 pub(super) struct SccMap {
     of: Vec<u32>,
     count: u32,
@@ -238,8 +243,9 @@ impl SccMap {
     }
 }
 
-/// The strongly connected component of each vertex in each state, and whether any has more
-/// than one. Tarjan 1972, without recursion: a history can be one long cycle.
+/// Finds the strongly connected component of each vertex in each state of `walk`, and whether any
+/// component has more than one member. This is Tarjan 1972, without recursion: a history can be one
+/// long cycle.
 pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
     let count = links.vertices() * walk.states;
     let mut tarjan = Tarjan {
@@ -259,7 +265,7 @@ pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
         if tarjan.low[root as usize] != UNSEEN {
             continue;
         }
-        // Most vertices of a graph of cycles have no edge.
+        // A shortcut: in a graph that keeps only its cycles, most vertices have no edge.
         if links.edges_from(root / walk.states).is_empty() {
             tarjan.pass(root);
         } else {
@@ -271,15 +277,18 @@ pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
 
 const UNSEEN: u32 = u32::MAX;
 
+/// The state of Tarjan's algorithm. Each vertex in each state of the walk is numbered
+/// `vertex * states + state`.
 struct Tarjan<'a> {
     links: &'a BareGraph,
     walk: &'a WalkRule,
-    /// The first vertex met of those that are known to be in the same component.
+    /// By vertex, its low-link: the earliest visit among the vertices known to be in its component.
     low: Vec<u32>,
     next: u32,
     /// Vertices whose component is not known yet.
     open: Vec<u32>,
-    /// The way to the vertex at hand: each with its next edge, the last one, and when it was met.
+    /// The depth-first path to the current vertex. Each entry has a vertex, its next edge, the end
+    /// of its edges, and the number of its visit.
     path: Vec<(u32, u32, u32, u32)>,
     found: SccMap,
 }
@@ -306,6 +315,7 @@ impl Tarjan<'_> {
             if low == UNSEEN {
                 self.enter(to);
             } else if self.found.of[to as usize] == UNSEEN {
+                // `to` was visited but has no component yet, so it is in the same one as `vertex`.
                 let mine = &mut self.low[vertex as usize];
                 *mine = low.min(*mine);
             }
@@ -334,6 +344,7 @@ impl Tarjan<'_> {
             let before = &mut self.low[before as usize];
             *before = low.min(*before);
         }
+        // Only the first vertex that was visited in a component closes it.
         if low < order {
             return;
         }
@@ -350,26 +361,27 @@ impl Tarjan<'_> {
     }
 }
 
-/// A graph or an outline that is being made.
+/// Collects edges to build a graph or an outline.
 #[derive(Default)]
 pub(super) struct EdgeSink {
     vertices: u32,
     is_outline: bool,
-    /// With these, only the edges within a component are kept.
+    /// If set, only the edges within one of these components are kept.
     sccs: Option<SccMap>,
     edges: Vec<Edge>,
-    /// Those of an outline instead, each after the vertex where it begins.
+    /// The edges of an outline, as `(source vertex, packed link)`. An outline leaves `edges` empty.
     links: Vec<(u32, u32)>,
 }
 
 impl EdgeSink {
-    /// The graph of the edges that `relate` adds.
+    /// Builds the graph of the edges that `relate` adds.
     pub(super) fn graph(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> TxnGraph {
         let built = EdgeSink::default().run(transactions, relate);
         TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
-    /// The same with only the edges that lie on a cycle. `outline` has all of them.
+    /// Builds the graph of only those edges from `relate` that lie on a cycle. `outline` has all
+    /// edges.
     pub(super) fn cyclic_graph(
         transactions: usize,
         outline: &BareGraph,
@@ -383,7 +395,7 @@ impl EdgeSink {
         TxnGraph::new(transactions as u32, built.vertices, built.edges)
     }
 
-    /// The outline of the same.
+    /// Builds the outline of the edges that `relate` adds.
     pub(super) fn outline(transactions: usize, relate: &dyn Fn(&mut EdgeSink)) -> BareGraph {
         let sink = EdgeSink {
             is_outline: true,
@@ -405,21 +417,22 @@ impl EdgeSink {
     pub(super) fn add(&mut self, kind: EdgeMask, front: TxnOp, back: TxnOp) {
         let is_apart = |sccs: &SccMap| !sccs.same_scc(front.0, back.0);
         match self.is_outline {
+            // Drop an edge from a vertex to itself, and an edge between components.
             _ if front.0 == back.0 || self.sccs.as_ref().is_some_and(is_apart) => {}
             true => self.links.push((front.0, pack_link(back.0, kind))),
             false => self.edges.push(Edge::new(kind, front, back)),
         }
     }
 
-    /// Adds a vertex between transactions.
+    /// Adds a junction, and returns it as the end of an edge.
     pub(super) fn add_junction(&mut self) -> TxnOp {
         self.vertices += 1;
         (self.vertices - 1, NOWHERE)
     }
 }
 
-/// Tells that whoever completed before another began stands before it, of the transactions
-/// that took effect.
+/// Adds the real-time edges: a transaction that completed before another began precedes it. Only
+/// transactions that took effect count.
 pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut EdgeSink) {
     let took_effect = |number: &u32| took_effect[*number as usize];
     let numbers = (0..all.txns.len() as u32).filter(took_effect);
@@ -430,10 +443,11 @@ pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mu
     let mut last: Option<TxnOp> = None;
     for number in numbers {
         let begins = all.txns[number as usize].invoked;
-        // One vertex stands behind each run of completions.
+        // All completions since the previous invocation lead to one new junction.
         let mut run: Option<TxnOp> = None;
         while let Some((_, before)) = ends.next_if(|&(end, _)| end < begins) {
             let between = run.unwrap_or_else(|| sink.add_junction());
+            // Chain the junctions, so that earlier completions also precede later invocations.
             if let (None, Some(last)) = (run, last) {
                 sink.add(RT, last, between);
             }

@@ -87,7 +87,7 @@ macro_rules! rows {
     };
 }
 
-/// In the order of [`Guarantee`].
+/// The names and summaries of all guarantees, in the order of [`Guarantee`].
 const ROWS: [LevelRow; 12] = rows! {
     ReadUncommitted "read-uncommitted" "strong-read-uncommitted"
         "writes to several keys have one order; any written value may be read";
@@ -171,8 +171,8 @@ impl Level {
 }
 
 impl Guarantee {
-    /// The guarantees that follow from this one at once. Adya 1999, fig. 4-1; Cerone et al.
-    /// 2015, fig. 4; Bailis et al. 2013, fig. 2.
+    /// Returns the guarantees that this one implies directly (Adya 1999, fig. 4-1; Cerone et al.
+    /// 2015, fig. 4; Bailis et al. 2013, fig. 2).
     const fn weaker(self) -> &'static [Guarantee] {
         match self {
             ReadUncommitted => &[],
@@ -190,7 +190,7 @@ impl Guarantee {
         }
     }
 
-    /// Whether a transaction reads at one moment, and writes at a later one.
+    /// Returns true if a transaction reads at one moment, and writes at a later one.
     pub(super) fn has_snapshots(self) -> bool {
         matches!(self, Guarantee::SnapshotIsolation | Guarantee::Prefix)
     }
@@ -223,7 +223,7 @@ impl<'de> Deserialize<'de> for Level {
 impl FromStr for Level {
     type Err = String;
 
-    /// Also as papers abbreviate it, and as SQL spells it.
+    /// Parses a level's name, an abbreviation from the literature, or the spelling of SQL.
     fn from_str(text: &str) -> Result<Self, String> {
         let text = text.to_lowercase().replace([' ', '_'], "-");
         let forms = [
@@ -234,6 +234,7 @@ impl FromStr for Level {
         let strip = |(form, keeps_to)| Some((text.strip_prefix(form)?, keeps_to));
         let form = forms.into_iter().find_map(strip);
         let (rest, mut keeps_to) = form.unwrap_or((&text, ExtraOrder::Nothing));
+        // Adya's PL-SS is strict serializability, so it needs no prefix.
         if rest == "pl-ss" {
             keeps_to = ExtraOrder::Time;
         }
@@ -271,7 +272,7 @@ pub struct Levels {
 }
 
 impl Levels {
-    /// What is known of some levels.
+    /// Builds the set from known results. In each pair, true means that the level holds.
     pub(crate) fn from_known(known: &[(Level, bool)]) -> Levels {
         let mut levels = Levels::default();
         for &(level, holds) in known {
@@ -280,7 +281,7 @@ impl Levels {
         levels
     }
 
-    /// Whether a level is known to hold, or not to, from what is known of others.
+    /// Returns whether a level holds, if that follows from the known results.
     pub(crate) fn holds(&self, level: Level) -> Option<bool> {
         if self.hold.iter().any(|it| it.implies(level)) {
             return Some(true);
@@ -289,6 +290,7 @@ impl Levels {
         is_broken.then_some(false)
     }
 
+    /// Records a result, and drops the results that it implies.
     pub(super) fn add(&mut self, level: Level, holds: bool) {
         if self.holds(level).is_some() {
             return;

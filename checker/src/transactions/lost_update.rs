@@ -15,6 +15,8 @@ pub(super) fn find(versions: &VersionIndex<'_>) -> Option<Evidence> {
     let all = versions.all;
     let mut overtaken = versions.reads.iter().filter_map(|read| {
         let mine = versions.first_write(read)?;
+        // Another transaction wrote the version after the one that was read, ahead of the reader's
+        // own write.
         let next = versions.successor(read).filter(|it| it.txn != read.txn)?;
         (next.position < mine.position).then_some((read, mine, next))
     });

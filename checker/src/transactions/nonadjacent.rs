@@ -1,18 +1,19 @@
-//! Finds cycles in which not every edge may follow every other.
+//! Finds the cycles that are forbidden only for certain sequences of edges.
 //!
 //! Snapshot isolation allows a cycle with several read-write edges only if two of them are adjacent
 //! (Fekete et al. 2005, §2.3). For example, it allows `rw, rw, wr`, and forbids `rw, wr, rw, wr`.
 //!
-//! A forbidden cycle is a cycle in a graph that has every vertex twice. Read-write edges enter the
-//! one copy, and none leaves it. All other edges enter the other.
+//! A forbidden cycle is a cycle in a *product graph*, which has two copies of every vertex.
+//! Read-write edges enter the second copy, and no read-write edge leaves it. All other edges enter
+//! the first.
 
 use super::cycles::shortest;
 use super::graph::{Edge, EdgeMask, RW, SccMap, TxnGraph, WalkRule};
 
 const ALL: EdgeMask = EdgeMask::MAX;
 
-/// The shortest cycle with a read-write edge in which each edge may follow the one before, by
-/// the places of its edges; `whole` has the components of the graph.
+/// Finds the shortest cycle that has a read-write edge and obeys `walk`, and returns the positions
+/// of its edges. `whole` has the components of the graph.
 pub(super) fn find(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> Option<Vec<u32>> {
     let (twice, places) = product_graph(graph, whole, walk);
     let components = twice.components(ALL);
@@ -23,8 +24,8 @@ pub(super) fn find(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> Option<
     Some(edges.iter().map(|&at| places[at as usize]).collect())
 }
 
-/// The graph with every vertex in each state, and which edge each of its edges was. What
-/// is in no cycle is left out.
+/// Builds the graph that has every vertex once for each state of `walk`. Also returns the original
+/// position of each of its edges. Edges that lie on no cycle are left out.
 fn product_graph(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> (TxnGraph, Vec<u32>) {
     let mut edges = Vec::new();
     let mut places = Vec::new();

@@ -42,20 +42,21 @@ const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
 /// The maximum number of offending writes for which one read or write adds clauses in one round.
 const BETWEEN_MAX: usize = 8;
 
-/// The number of checks of the budget after which the search with an extra order gives up.
+/// The number of checks of the budget after which `find_with_extra_order` gives up on one order.
 const CHECKS_MAX: u32 = 4_000;
 
 pub(super) enum OrderResult {
-    /// There is an order, in which each transaction stands twice if it reads first and writes
-    /// later.
+    /// An order exists. Each transaction appears twice in it if the level has snapshots: once to
+    /// read, and later to write.
     Order(Vec<u32>),
-    /// There is none.
+    /// No order exists.
     None(Evidence),
-    /// A limit was met, or the order does not hold.
+    /// A limit was reached, or the solver's order contradicts real time.
     Unknown,
 }
 
-/// Searches for an order of the transactions. Their graph has no cycle that the level forbids.
+/// Searches for an order of the transactions. Their graph must have no cycle that the level
+/// forbids.
 pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_>) -> OrderResult {
     let in_real_time = level.keeps_to == ExtraOrder::Time;
     let mut share = budget.share();
@@ -95,6 +96,7 @@ fn find_with_extra_order(
             checks_left = checks_left.saturating_sub(1);
             checks_left > 0 && may_run(bytes)
         };
+        // Skip an extra order that adds no edge, or that closes a cycle.
         if poly.graph.edges.iter().any(|edge| edge.kind == kind)
             && !poly.graph.components(ALL).has_cycle
             && let PolyResult::Order(order) = poly.solve(&mut is_soon)
@@ -107,12 +109,12 @@ fn find_with_extra_order(
 
 /// A dependency graph, with the reads and writes of registers that an order must also explain.
 struct Polygraph {
-    /// The transactions are its first vertices.
+    /// The dependency graph. The transactions are its first vertices.
     graph: TxnGraph,
     reads: Vec<PolyRead>,
     /// The last write of each transaction to each register.
     writes: Vec<PolyWrite>,
-    /// The level that is asked for.
+    /// The level to check.
     level: Level,
 }
 
@@ -120,12 +122,12 @@ struct Polygraph {
 #[derive(Clone, Debug)]
 struct PolyRead {
     txn: u32,
-    /// Its micro-operation.
+    /// The position of the read's micro-operation.
     place: u32,
     key: u32,
-    /// Its possible writers.
+    /// The transactions that may have written the value.
     writers: Vec<u32>,
-    /// True if it may have returned the initial value.
+    /// True if the read may have returned the initial value.
     may_be_first: bool,
 }
 
@@ -133,17 +135,18 @@ struct PolyRead {
 #[derive(Clone, Copy, Debug)]
 struct PolyWrite {
     txn: u32,
-    /// Its micro-operation.
+    /// The position of the write's micro-operation.
     place: u32,
     key: u32,
-    /// The vertex since which nobody else may have written the key.
+    /// The vertex after which no other transaction may write the key until this write. Under
+    /// snapshot isolation, this is the transaction's reading half; otherwise it equals `txn`.
     since: u32,
 }
 
 enum PolyResult {
     /// The transactions in order.
     Order(Vec<u32>),
-    /// The vertices that show that there is none.
+    /// No order exists. Holds the vertices that prove this.
     Refuted(Vec<u32>),
     Unknown,
 }
@@ -215,6 +218,7 @@ impl Polygraph {
     fn agrees_with_time(&self, versions: &VersionIndex<'_>, order: &[u32]) -> bool {
         let mut began_last = 0;
         order.iter().all(|&vertex| {
+            // In a split graph, a transaction begins at its even vertex and ends at its odd one.
             let (txn, begins, ends) = if self.is_split() {
                 (vertex / 2, vertex % 2 == 0, vertex % 2 == 1)
             } else {
@@ -299,7 +303,7 @@ enum OrderConflict {
 }
 
 impl<'a> PolySearch<'a> {
-    /// Prepares a search. `graph` is that of the polygraph with all implied edges.
+    /// Prepares a search. `graph` is the polygraph's graph with all implied edges.
     fn new(poly: &'a Polygraph, graph: &TxnGraph) -> Self {
         let ranks = topo_ranks(graph, ALL);
         let mut search = PolySearch {
@@ -322,7 +326,7 @@ impl<'a> PolySearch<'a> {
         search
     }
 
-    /// The transactions in the solver's current order.
+    /// Returns the transactions in the solver's current order.
     fn order(&self) -> Vec<u32> {
         let mut order: Vec<u32> = (0..self.poly.graph.transactions).collect();
         order.sort_unstable_by_key(|&txn| self.solver.topology.rank(txn));
@@ -344,6 +348,8 @@ impl<'a> PolySearch<'a> {
                 (OrderConflict::Read { read, before }, Some(seen)) => {
                     self.constrain_read(read, seen, &before)
                 }
+                // The read has several possible writers, and the solver has not chosen among them
+                // yet.
                 (OrderConflict::Read { read, .. }, None) => self.add_choices(read),
                 (OrderConflict::Writes(one, other), _) => self.constrain_writes(one, other),
             }
@@ -351,6 +357,7 @@ impl<'a> PolySearch<'a> {
         is_explained
     }
 
+    /// Replays an order, and returns the wrong reads and the overlapping writes.
     fn find_conflicts(&self, order: &[u32]) -> Vec<OrderConflict> {
         let mut wrong = Vec::new();
         // By key, its writes so far.
@@ -374,6 +381,8 @@ impl<'a> PolySearch<'a> {
             for &write in &self.writes[txn as usize] {
                 let PolyWrite { key, since, .. } = self.poly.writes[write as usize];
                 let before = &mut held[key as usize];
+                // Earlier writes of the key overlap this one if they come after its transaction
+                // began.
                 let begun = self.solver.topology.rank(since);
                 let last = before.iter().rev().take(BETWEEN_MAX);
                 let overlap = last.take_while(|it| self.solver.topology.rank(writer(it)) > begun);
@@ -387,6 +396,7 @@ impl<'a> PolySearch<'a> {
     /// The writer that a read is taken to have seen; `None` if the solver has not chosen one.
     fn chosen_writer(&self, read: u32) -> Option<ChosenWriter> {
         let seen = &self.poly.reads[read as usize];
+        // With a single possibility, the solver has nothing to choose.
         match (seen.writers.as_slice(), seen.may_be_first) {
             (&[only], false) => {
                 return Some(ChosenWriter {
@@ -410,12 +420,13 @@ impl<'a> PolySearch<'a> {
         })
     }
 
-    /// Lets the solver choose what a read saw.
+    /// Lets the solver choose which writer a read saw.
     fn add_choices(&mut self, read: u32) {
         let seen = &self.poly.reads[read as usize];
         let count = seen.writers.len() + usize::from(seen.may_be_first);
         let choices: Vec<Literal> = (0..count).map(|_| self.solver.new_choice()).collect();
         let about = seen.vertices();
+        // A chosen writer must precede the reader, and at least one choice must hold.
         for (&choice, &writer) in choices.iter().zip(&seen.writers) {
             let comes_first = self.solver.before(writer, seen.txn);
             self.solver
@@ -434,6 +445,8 @@ impl<'a> PolySearch<'a> {
         let after = before.iter().rev().take_while(|&&it| Some(it) != seen);
         let reader = self.poly.reads[read as usize].txn;
         for &writer in after {
+            // The clause: `writer` follows the reader, or precedes `seen`, or the read saw another
+            // writer.
             let mut literals = vec![self.solver.before(reader, writer)];
             literals.extend(seen.map(|seen| self.solver.before(writer, seen)));
             literals.extend(choice.map(not));
@@ -456,7 +469,7 @@ impl<'a> PolySearch<'a> {
 }
 
 impl PolyRead {
-    /// The possible writers and the reader.
+    /// Returns the possible writers and the reader.
     fn vertices(&self) -> Vec<u32> {
         [&self.writers[..], &[self.txn]].concat()
     }

@@ -29,7 +29,8 @@ use crate::sort::sort_by_u64;
 /// The version of a key before all writes.
 pub(super) const INITIAL: u32 = u32::MAX;
 
-/// A micro-operation of a transaction.
+/// A micro-operation, as `(transaction, place)`. A *place* is a position among the micro-operations
+/// of the whole history.
 pub(super) type TxnOp = (u32, u32);
 
 /// The last write of each value to a key.
@@ -40,11 +41,11 @@ pub(super) struct VersionIndex<'a> {
     pub(super) all: &'a Transactions,
     /// The meaning of a read of nil.
     nil: Nil,
-    /// Key by key, and of each in the order of transactions.
+    /// All writes, grouped by key. Within a key, they are in the order of their transactions.
     pub(super) writes: Vec<KeyWrite>,
-    /// In the same order.
+    /// All reads, in the same order as `writes`.
     pub(super) reads: Vec<KeyRead>,
-    /// One more than there are keys, to say where the last one ends.
+    /// An entry for each key, and a sentinel that marks where the last key's writes and reads end.
     keys: Vec<KeyVersions>,
     /// By transaction, true if it committed, or if its outcome is unknown and it was read.
     pub(super) took_effect: Vec<bool>,
@@ -60,15 +61,16 @@ pub(super) struct KeyWrite {
     pub(super) place: u32,
     /// The number of earlier writes of its transaction to the same key.
     ordinal: u32,
-    /// Of a list, its place among those that were read; else the last write before it of the
-    /// same value.
+    /// For a list, the element's position in the longest read. For a register, the previous write
+    /// of the same value. `UNREAD` if there is none.
     pub(super) position: u32,
+    /// True if this is its transaction's last write to the key.
     pub(super) is_final: bool,
-    /// True if a transaction read it.
+    /// True if a transaction read this write.
     is_read: bool,
 }
 
-/// No position.
+/// The `position` of a write that has none.
 const UNREAD: u32 = u32::MAX;
 
 /// A read of a version that is not from the reader's own earlier writes.
@@ -77,26 +79,27 @@ pub(super) struct KeyRead {
     pub(super) txn: u32,
     pub(super) place: u32,
     pub(super) key: u32,
-    /// Of a list, how many elements of others it saw.
+    /// For a list, the number of elements that the read saw, without the transaction's own earlier
+    /// appends.
     pub(super) length: u32,
-    /// The write that it saw, or [`INITIAL`].
+    /// The write that the read saw, or [`INITIAL`].
     pub(super) version: u32,
     /// True if the transaction also writes the key.
     updates: bool,
-    /// True if it returned a possible version, and that version is known.
+    /// True if the read returned a possible version, and that version is known.
     pub(super) is_sound: bool,
 }
 
 #[derive(Default)]
 struct KeyVersions {
-    /// Where its writes and reads begin among all.
+    /// The positions at which the key's writes and reads begin in the index.
     writes: u32,
     reads: u32,
     /// The versions of a list that were read, in order.
     order: Vec<u32>,
     /// True if two transactions updated the same version.
     loses_updates: bool,
-    /// Reads of a register that saw one of several versions, which are alike.
+    /// The reads of a register that saw one of several versions with the same value.
     ambiguous: Vec<AmbiguousRead>,
 }
 
@@ -104,15 +107,15 @@ struct KeyVersions {
 pub(super) struct AmbiguousRead {
     pub(super) txn: u32,
     pub(super) place: u32,
-    /// Those that were written.
+    /// The writes that the read may have seen.
     pub(super) writes: Vec<u32>,
-    /// True if it may have returned the initial value.
+    /// True if the read may have returned the initial value.
     pub(super) may_be_first: bool,
 }
 
 impl<'a> VersionIndex<'a> {
-    /// Looks at every write and read; `Err` names the transaction that appends
-    /// a value which is not new to its list.
+    /// Indexes every write and read. The error names a transaction that appends a value which was
+    /// already appended to its list.
     pub(super) fn new(all: &'a Transactions, nil: Nil) -> Result<Self, DuplicateAppend> {
         let mut versions = VersionIndex::index(all, nil);
         for key in 0..all.keys.len() as u32 {
@@ -171,6 +174,7 @@ impl<'a> VersionIndex<'a> {
         let follows = |read: &&KeyRead| read.updates && read.is_sound && read.version != INITIAL;
         let mut follows = reads.filter(follows).map(|read| read.txn).peekable();
         let writers = self.writers(key, &|write| write.is_final);
+        // Both lists are sorted by transaction, so one pass matches them.
         let begins = |&&(txn, _): &&TxnOp| {
             while follows.next_if(|&it| it < txn).is_some() {}
             follows.peek() != Some(&txn)
@@ -210,6 +214,7 @@ impl<'a> VersionIndex<'a> {
         }
     }
 
+    /// Marks a write as read. That also proves that a transaction of unknown outcome took effect.
     fn mark_read(&mut self, number: u32) -> KeyWrite {
         let write = &mut self.writes[number as usize];
         write.is_read = true;
@@ -219,7 +224,7 @@ impl<'a> VersionIndex<'a> {
     }
 
     fn report_garbage(&mut self, key: u32, txn: u32, value: Atom) {
-        // Only the first one is shown.
+        // Only the first garbage read is reported, so skip the search below.
         if self.findings.search(Anomaly::GarbageRead).is_ok() {
             return;
         }
@@ -227,6 +232,7 @@ impl<'a> VersionIndex<'a> {
         let writes = self.writes.iter();
         let writes = writes.filter(|write| self.value(write.place) == value);
         let mut named = vec![txn];
+        // If exactly one write has the value, it went to another key. Name that write.
         let whose = match writes.take(2).collect::<Vec<_>>()[..] {
             [write] if write.txn != txn => {
                 named.push(write.txn);
@@ -251,7 +257,7 @@ impl<'a> VersionIndex<'a> {
     }
 
     /// Reports a future or intermediate read, and returns true if the read is sound. `mine` is a
-    /// write of its own transaction that it saw before that write was made.
+    /// write of the reader's own transaction that the read saw before the write was made.
     fn check_read(&mut self, read: &KeyRead, mine: Option<u32>) -> bool {
         let (all, key) = (self.all, read.key);
         if let Some(mine) = mine {
@@ -277,14 +283,16 @@ impl<'a> VersionIndex<'a> {
         true
     }
 
+    /// Reports two transactions that read the same version of a key, and both wrote the key.
     fn find_lost_updates(&mut self, key: u32) {
-        // Without an order of versions nobody can say who saw the same one.
+        // Without an order of versions, it is unknown which reads saw the same version.
         if self.is_broken && self.all.is_list(key) {
             return;
         }
         let updates = self.reads[self.reads_of(key)].iter();
         let updates = updates.filter(|read| read.updates && read.is_sound);
         let mut updates: Vec<(u32, u32)> = updates.map(|read| (read.version, read.txn)).collect();
+        // Sort by version and then by transaction. Adding 1 wraps `INITIAL` round to the front.
         sort_by_u64(&mut updates, |&(version, txn)| {
             u64::from(version.wrapping_add(1)) << 32 | u64::from(txn)
         });
@@ -311,7 +319,7 @@ impl<'a> VersionIndex<'a> {
         });
     }
 
-    /// One write of each transaction that took effect, of those that fit.
+    /// Returns the first write to `key` that `fits`, of each transaction that took effect.
     fn writers(&self, key: u32, fits: &dyn Fn(&KeyWrite) -> bool) -> Vec<TxnOp> {
         let writes = self.writes[self.writes_of(key)].iter();
         let writes = writes.filter(|write| fits(write) && self.took_effect[write.txn as usize]);
@@ -320,7 +328,7 @@ impl<'a> VersionIndex<'a> {
         writers
     }
 
-    /// The transactions with an append to a list that no read returned.
+    /// Returns the transactions with an append to a list that no read returned.
     pub(super) fn unread_appends(&self, key: u32) -> Vec<TxnOp> {
         self.writers(key, &|write| !write.is_read)
     }
@@ -341,7 +349,8 @@ impl<'a> VersionIndex<'a> {
         is_last && self.writes_of(read.key).len() == key.order.len()
     }
 
-    /// The first write of a list by who read it, where it is known that it came later.
+    /// Returns the reader's own first append to the list that it read, if the read is sound and the
+    /// reader appends to it.
     pub(super) fn first_write(&self, read: &KeyRead) -> Option<KeyWrite> {
         if !read.updates || !read.is_sound || !self.all.is_list(read.key) {
             return None;
@@ -351,7 +360,8 @@ impl<'a> VersionIndex<'a> {
         writes.get(first).copied()
     }
 
-    /// The version of a list after the one that was read, if anybody read it.
+    /// Returns the version of a list after the one that was read, if any transaction read that
+    /// version.
     pub(super) fn successor(&self, read: &KeyRead) -> Option<KeyWrite> {
         let next = self.keys[read.key as usize].order.get(read.length as usize);
         next.map(|&number| self.writes[number as usize])
@@ -363,7 +373,7 @@ impl<'a> VersionIndex<'a> {
     }
 }
 
-/// The value that is written at a place, in words.
+/// Formats the value that the micro-operation at `place` writes.
 pub(super) fn show_write(all: &Transactions, place: u32) -> String {
     match all.does(place) {
         MicroEffect::Writes(value) => brief(&all.value(value)),

@@ -1,5 +1,5 @@
 //! Decides monotonic atomic view, read atomic and causal consistency: the levels at which a
-//! transaction that has seen one thing must also see another.
+//! transaction that has seen one write must also see certain others.
 //!
 //! For example, T1 writes x=1 and y=1, and T2 reads x=1 and then y=nil. T1 is visible to T2, so the
 //! second read violates all three. With the reads in the other order, monotonic atomic view holds.
@@ -43,16 +43,17 @@ const STEPS_MAX: usize = 50_000_000;
 /// The number of guesses after which all implied edges are kept, so that the guessing ends.
 const GUESSES_MAX: usize = 16;
 
-/// A write, and before it where its transaction stands in its session: searching that asks for
-/// nothing else.
+/// A write's number, after a sort key from `in_session`. A search by session needs only that key.
 type SessionWrite = (u64, u32);
 
-/// The place of a transaction, counted from one, among those of its session.
+/// Packs a session and a transaction's number, counted from 1, into a key that sorts by session
+/// first.
 fn in_session(session: u32, txn: u32) -> u64 {
     u64::from(session) << 32 | u64::from(txn)
 }
 
-/// A read that did not see a write that was visible to its transaction, both by place.
+/// A read that did not see a write that was visible to its transaction. Both are positions of
+/// micro-operations.
 #[derive(Clone, Copy)]
 struct MissedWrite {
     read: u32,
@@ -67,8 +68,8 @@ pub(super) enum Scope<'a> {
     Cycles(&'a BareGraph),
 }
 
-/// Checks that every transaction saw all that was visible to it. The history has no cycle of
-/// dependencies. Without `explains`, the evidence may be empty.
+/// Checks that every transaction saw all writes that were visible to it. The history must have no
+/// cycle of dependencies. If `explains` is false, the evidence may be empty.
 pub(super) fn find(
     versions: &VersionIndex<'_>,
     scope: Scope<'_>,
@@ -81,6 +82,7 @@ pub(super) fn find(
     for guess in 0.. {
         let along = WW | WR | extra;
         let order = TotalOrder::new(versions, [outline, &check.inferred_graph()], along);
+        // The inferred order of writes closes a cycle with the known edges.
         let Some(order) = order else {
             return check.explain_cycle();
         };
@@ -94,9 +96,11 @@ pub(super) fn find(
             Some(_) => return LevelResult::Broken(Evidence::without_order(Vec::new())),
             None => {}
         }
+        // After giving up, or with ambiguous reads, finding no violation proves nothing.
         if !is_known || versions.is_ambiguous() {
             break;
         }
+        // No new edge was inferred, so the guessed order satisfies the level.
         if check.follows.len() == known {
             return LevelResult::Holds;
         }
@@ -104,25 +108,28 @@ pub(super) fn find(
     LevelResult::Open(None)
 }
 
+/// Checks the reads of all transactions against the writes that were visible to them.
 struct VisibilityCheck<'a, 'b> {
     versions: &'b VersionIndex<'a>,
     level: Level,
-    /// By transaction, whether it lies in the scope.
+    /// By transaction, true if it lies in the scope.
     in_scope: Vec<bool>,
     reads: ByTxn<KeyRead>,
     writes: ByTxn<FinalWrite>,
-    /// By key, the transaction that was looked at last, and its read.
+    /// By key, the last indexed transaction that read it, and that read.
     read_of: Vec<(u32, u32)>,
-    /// Whether it read some key again, and may have seen something else.
+    /// True if the last indexed transaction read some key more than once, perhaps with different
+    /// results.
     reads_again: bool,
-    /// That one wrote a register before the other, and what says so.
+    /// The inferred pairs `(earlier, later)` of writers of a register, each with the read that
+    /// implies their order.
     follows: FxHashMap<(u32, u32), MissedWrite>,
     missed: Option<MissedWrite>,
-    /// An order that may be the one.
+    /// The current guess of the order.
     order: TotalOrder,
-    /// Whether only what contradicts it is remembered.
+    /// True if `follows` only gains the pairs that contradict `order`.
     trusts_order: bool,
-    /// The writes of each key by sessions, once somebody asked for them.
+    /// The writes of each key, sorted by session. Built on first use.
     by_session: Vec<SessionWrite>,
 }
 
@@ -157,6 +164,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             return self.check_ancestors();
         }
         self.check_writers();
+        // Under monotonic atomic view, or without sessions, only reads make a transaction visible.
         let sees_others = self.level.guarantee != Guarantee::MonotonicAtomicView;
         if !sees_others || !has_sessions || self.missed.is_some() {
             return true;
@@ -172,7 +180,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         true
     }
 
-    /// The reads of a transaction, by place.
+    /// Returns the positions of a transaction's reads in `reads`.
     fn reads_of(&self, txn: u32) -> std::ops::Range<usize> {
         self.reads.of(txn)
     }
@@ -194,13 +202,14 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             write: seen.place,
         };
         if versions.all.is_list(read.key) {
-            // What nobody read has the largest position.
+            // An append that no transaction read has the largest position, so it counts as missed.
             if seen.position >= read.length {
                 self.missed = Some(missed);
             }
         } else if read.version == INITIAL {
             self.missed = Some(missed);
         } else {
+            // The version that was read must be newer than the visible write.
             let overwrote = versions.writes[read.version as usize].txn;
             let is_ordered =
                 self.trusts_order && self.order.place(seen.txn) < self.order.place(overwrote);
@@ -216,7 +225,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let counts = |read: &KeyRead| since.is_none_or(|since| since < read.place);
         let writes = self.writes.of(writer);
         let reads = self.reads_of(txn);
-        // Over the fewer: the one's writes or the other's reads (Moldrup & Pavlogiannis 2025).
+        // Loop over the shorter list: the writer's writes or the reader's reads (Moldrup &
+        // Pavlogiannis 2025).
         if self.reads_again || writes.len() > 4 * reads.len() {
             for at in reads {
                 let read = self.read(at);
@@ -238,7 +248,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Remembers which keys a transaction read.
+    /// Records in `read_of` which keys a transaction read.
     fn index_reads(&mut self, txn: u32) {
         self.reads_again = false;
         for at in self.reads_of(txn) {
@@ -253,6 +263,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let is_monotonic = self.level.guarantee == Guarantee::MonotonicAtomicView;
         for txn in 0..self.versions.all.txns.len() as u32 {
             let reads = self.reads_of(txn);
+            // A single read cannot miss a write of the transaction that it read from.
             if reads.len() < 2 {
                 continue;
             }
@@ -267,8 +278,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Checks each transaction against all that it transitively read from. Returns false if it gave
-    /// up.
+    /// Checks each transaction against all transactions that it read from, directly or not. Returns
+    /// false if it gave up.
     fn check_ancestors(&mut self) -> bool {
         let count = self.versions.all.txns.len();
         let mut visited = vec![NOWHERE; count];
@@ -279,7 +290,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
                 break;
             }
 
-            // No transaction before the first write that it may have missed can matter.
+            // Only transactions from the first write that this one may have missed onwards can
+            // matter.
             let first = |at| self.order.first_missed(self.versions, &self.read(at));
             let Some(first) = self.reads_of(txn).filter_map(first).min() else {
                 continue;
@@ -341,6 +353,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let at_once = (CLOCK_ENTRIES_MAX as u32 / vertices.max(1)).clamp(1, sessions.max(1));
         let mut mine = vec![0; at_once as usize];
 
+        // Each pass tracks `at_once` sessions. A clock entry is the last visible transaction of a
+        // session, plus 1.
         for first in (0..sessions).step_by(at_once as usize) {
             let mut known = vec![0_u32; (vertices * at_once) as usize];
             for place in 0..vertices as usize {
@@ -380,6 +394,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let versions = self.versions;
         for at in self.reads_of(txn) {
             let read = self.read(at);
+            // If few writes lie between the read and its version, checking them is cheaper than
+            // searching every session.
             if self.trusts_order && !versions.all.is_list(read.key) {
                 let between = self.order.between(versions, &read);
                 if between.len() <= 4 * known.len() {
@@ -402,7 +418,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Looks at the last write of a key in each session, as far as its reader has heard of it.
+    /// Checks a read against the last write of its key in each session that is visible to the
+    /// reader.
     fn check_by_session(&mut self, read: KeyRead, first: u32, known: &[u32]) {
         if self.by_session.is_empty() {
             self.by_session = self.writes_by_session();
@@ -419,8 +436,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// The writes of each key, by sessions; of those of one transaction its last stands last.
-    /// One that took no effect is in no session.
+    /// Returns the writes of each key, sorted by session. A transaction's writes keep their order.
+    /// A transaction without effect belongs to no session.
     fn writes_by_session(&self) -> Vec<SessionWrite> {
         let versions = self.versions;
         let theirs = |(write, txn): (u32, u32)| {
@@ -439,7 +456,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         writes
     }
 
-    /// What follows of the order of registers, as a graph.
+    /// Returns the inferred order of the writers of registers, as a graph.
     fn inferred_graph(&self) -> BareGraph {
         EdgeSink::outline(self.versions.all.txns.len(), &|sink| {
             for &(one, other) in self.follows.keys() {
@@ -448,7 +465,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         })
     }
 
-    /// The cycle that what follows of the order of registers makes with all that is known.
+    /// Explains the cycle that the inferred order of writes closes with the known edges.
     fn explain_cycle(&self) -> LevelResult {
         let graph = self.graph(None);
         let along = WW | WR | extra_edges(self.level.keeps_to);
@@ -466,7 +483,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         LevelResult::Broken(evidence)
     }
 
-    /// Adds why one wrote a register before another.
+    /// Adds a sentence that says why one transaction wrote a register before another.
     fn explain_edge(&self, missed: MissedWrite, evidence: &mut Evidence) {
         let all = self.versions.all;
         let [reader, writer] =
@@ -478,6 +495,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         ));
     }
 
+    /// Builds the dependency graph with the inferred edges, and with a read-write edge for
+    /// `missed`.
     fn graph(&self, missed: Option<MissedWrite>) -> TxnGraph {
         let (versions, all) = (self.versions, self.versions.all);
         let mut follows: Vec<_> = self.follows.iter().collect();
@@ -495,7 +514,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         })
     }
 
-    /// The cycle that a transaction makes with one that it must have seen.
+    /// Explains the cycle that a reader closes with the visible writer that it missed.
     fn explain_missed(&self, missed: MissedWrite) -> LevelResult {
         let graph = self.graph(Some(missed));
         let is_it = |edge: &super::graph::Edge| {

@@ -1,4 +1,4 @@
-//! A witness for people: its transactions, with what each did, and the cycle that they make.
+//! Draws a witness as text: its transactions, their micro-operations, and their cycle.
 //!
 //! ```text
 //!   ┌─> T1  process 0, event 0
@@ -142,6 +142,7 @@ impl Witness {
 
         for place in 0..self.operations.len() {
             let is_last = place + 1 == count;
+            // Draw only the first transactions, and the one that closes the cycle.
             if place + 1 >= DRAWN_MAX && !is_last {
                 continue;
             }
@@ -174,7 +175,8 @@ impl Witness {
     }
 }
 
-/// Adds words in lines that are no wider than the drawing; the first has a beginning of its own.
+/// Appends `words`, wrapped to the width of the drawing. `first` and `rest` are the prefixes of the
+/// lines.
 fn wrap_text(text: &mut String, [first, rest]: [&str; 2], words: &str) {
     let mut line = first.to_owned();
     for word in words.split_inclusive(' ') {

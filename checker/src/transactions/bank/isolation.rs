@@ -32,9 +32,9 @@ const AGES: [u64; 3] = [64, 1024, u64::MAX];
 /// The balances that a read may return.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Freshness {
-    /// Those of a moment while it ran.
+    /// The balances at some moment while the read ran.
     Current,
-    /// Those of any moment before it ended.
+    /// The balances at any moment before the read ended.
     Snapshot,
 }
 
@@ -45,20 +45,21 @@ pub(super) struct OrderSearch<'a> {
     pub(super) budget: &'a Budget<'a>,
 }
 
-/// The operations that need a place in the order, by invocation.
+/// The operations that need a place in the order, sorted by invocation.
 struct Timeline<'a> {
     ops: Vec<TimedOp>,
-    /// The same operations as the history has them.
+    /// The history's operation for each entry of `ops`.
     originals: Vec<&'a Operation>,
 }
 
 impl TransferOp<'_> {
-    /// The transfer with a positive amount; `None` if it certainly changes no balance.
+    /// Returns the transfer with a positive amount; `None` if it certainly changes no balance.
     fn effect(&self, accounts: &FxHashMap<&str, u32>) -> Option<Transfer> {
         if self.operation.outcome == Outcome::Fail || self.amount == 0 || self.from == self.to {
             return None;
         }
         let (from, to) = (accounts[&*self.from], accounts[&*self.to]);
+        // A negative amount moves money in the other direction.
         let (from, to) = if self.amount > 0 {
             (from, to)
         } else {
@@ -79,12 +80,14 @@ impl<'a> BankHistory<'a> {
         } else if let Some(first) = self.reads.first() {
             self.initial_guesses(first, &ops, freshness)
         } else {
+            // Without declared balances or a read, any initial balances are possible.
             return Verdict::Valid;
         };
 
         let mut share = budget.share();
         let mut may_run = |bytes| share.resize(bytes);
         let mut first_stuck = None;
+        // The history is valid if any guess of the initial balances has an order.
         for start in &starts {
             let found = match freshness {
                 Freshness::Current => order::find(start, &ops, self.may_overdraw, &mut may_run),
@@ -107,6 +110,7 @@ impl<'a> BankHistory<'a> {
         })
     }
 
+    /// Collects the reads, and the transfers that may have changed a balance.
     fn timeline(&self) -> Timeline<'a> {
         let names = self.initial.keys().map(String::as_str);
         let accounts: FxHashMap<&str, u32> = names.zip(0..).collect();
@@ -165,7 +169,8 @@ impl<'a> BankHistory<'a> {
         all: &[TimedOp],
         freshness: Freshness,
     ) -> Vec<Vec<Money>> {
-        // Most likely, the read saw exactly the transfers that had completed when it began.
+        // Most likely, the read saw exactly the transfers that had completed when it began. Undo
+        // those.
         let mut start = self.balances_of(first);
         let first = first.operation;
         let mut others = Vec::new();
@@ -177,6 +182,8 @@ impl<'a> BankHistory<'a> {
             if is_over {
                 transfer.apply(&mut start, -1);
             }
+            // An old snapshot may lack a completed transfer, and any read may include an
+            // overlapping one.
             if is_over && freshness == Freshness::Snapshot {
                 others.push((transfer, 1));
             } else if !is_over && Some(operation.invoked) < first.completed {
@@ -184,7 +191,7 @@ impl<'a> BankHistory<'a> {
             }
         }
 
-        // Each transfer for which this may be wrong doubles the guesses.
+        // Each transfer for which the first guess may be wrong doubles the number of guesses.
         let mut starts = vec![start];
         let mut seen: FxHashSet<Vec<Money>> = starts.iter().cloned().collect();
         for (transfer, times) in others {
@@ -197,7 +204,8 @@ impl<'a> BankHistory<'a> {
             }
         }
 
-        // A full list stays full, so that the caller sees that it was cut.
+        // Drop the guesses with a negative balance. A full list stays full, so that the caller sees
+        // that it was cut.
         if !self.may_overdraw && starts.len() < STARTS_MAX {
             starts.retain(|start| start.iter().all(|balance| *balance >= 0));
         }
@@ -214,6 +222,7 @@ impl<'a> BankHistory<'a> {
     ) -> BankResult {
         let may_overdraw = self.may_overdraw;
         let mut found = order::find(start, all, may_overdraw, may_run);
+        // Allow ever older snapshots, as long as the search finds no order.
         for age in AGES {
             let BankResult::None(StuckAt { op: stuck, .. }) = found else {
                 break;
@@ -265,6 +274,7 @@ fn with_old_reads(
     let (places, older): (Vec<usize>, Vec<TimedOp>) = older.into_iter().unzip();
 
     match order::find(start, &older, may_overdraw, may_run) {
+        // Translate the position back into `all`.
         BankResult::None(stuck) => BankResult::None(StuckAt {
             op: places[stuck.op],
             missing: None,
@@ -273,7 +283,7 @@ fn with_old_reads(
     }
 }
 
-/// The witness for the read or the transfer that no order gets past.
+/// Returns the witness for the read or the transfer that no order gets past.
 fn order_witness(operations: &[&Operation], stuck: &StuckAt) -> Witness {
     let last = operations[stuck.op];
     let missing = stuck.missing.map(|place| operations[place]);

@@ -6,10 +6,13 @@
 //! later. A read of 5 and 15 is refuted, because no set of these transfers moves 5.
 //!
 //! Balances reveal which transfers took effect, except for the few that cancel out. So the search
-//! goes from read to read. It decides nothing until an operation completes that has no place yet.
-//! Then it chooses the next read, and the open transfers that lead to it (`subsets`). Transfers
-//! commute, so their order between two reads does not matter, and those that cancel out are left
-//! for later. Of equal transfers, it takes the one that completes first.
+//! goes from read to read. It decides nothing until an operation completes that has no place in the
+//! order yet. Then it chooses the next read, and the open transfers that lead to that read
+//! (`subsets`). Transfers commute, so their order between two reads does not matter, and those that
+//! cancel out are left for later.
+//!
+//! Transfers with the same accounts and amount are of one *kind*. Within a kind, the search takes
+//! the transfer that completes first.
 //!
 //! Transfers of unknown outcome may take effect at any time, or never. Few do between two reads, so
 //! the search first allows one, and then more. Many of them can explain nearly any read, and a
@@ -33,7 +36,7 @@ use crate::linearizability::engines::pending_set::{UsedSet, UsedSets};
 use crate::linearizability::limiter::MayRun;
 use subsets::{Available, Outcomes, SubsetSearch, Supply, difference};
 
-/// An amount or a balance. Those of a history have 64 bits, and it has fewer than 2^32 operations,
+/// An amount or a balance. A history's amounts have 64 bits, and it has fewer than 2^32 operations,
 /// so no sum or difference of them overflows.
 pub(super) type Money = i128;
 
@@ -41,7 +44,7 @@ pub(super) type Money = i128;
 #[derive(Clone, Debug)]
 pub(super) struct TimedOp {
     pub(super) invoked: u64,
-    /// `None` if its outcome is unknown.
+    /// The event that completed the operation; `None` if its outcome is unknown.
     pub(super) completed: Option<u64>,
     pub(super) kind: BankKind,
 }
@@ -49,7 +52,7 @@ pub(super) struct TimedOp {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BankKind {
     Transfer(Transfer),
-    /// The balance that it returned for each account.
+    /// A read, with the balance that it returned for each account.
     Read(Vec<Money>),
 }
 
@@ -62,11 +65,13 @@ pub(super) struct Transfer {
 }
 
 impl Transfer {
+    /// Applies the transfer `times` times. A count of -1 undoes it.
     pub(super) fn apply(&self, balances: &mut [Money], times: Money) {
         balances[self.from as usize] -= times * self.amount;
         balances[self.to as usize] += times * self.amount;
     }
 
+    /// Returns true if the source account holds enough money for the transfer.
     fn is_covered(&self, balances: &[Money]) -> bool {
         balances[self.from as usize] >= self.amount
     }
@@ -75,19 +80,20 @@ impl Transfer {
 /// The orders that a search tries.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strategy {
-    /// Those that may overdraw accounts.
+    /// All orders, including those that overdraw accounts.
     Overdrafts,
-    /// The likely ones that overdraw no account. Where the search is stuck, it tries all of them
+    /// The likely orders that overdraw no account. Where the search is stuck, it tries all orders
     /// within a window of at most this many events.
     Likely(u32),
-    /// All that overdraw none.
+    /// All orders that overdraw no account.
     All,
 }
 
+/// The result of the search for an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BankResult {
     Order,
-    /// There is none.
+    /// No order exists.
     None(StuckAt),
     /// The search reached a limit, so there may still be an order.
     Ended,
@@ -131,6 +137,7 @@ pub(super) fn find(
         return with_overdrafts;
     }
 
+    // An order with overdrafts exists, so spend more on finding one without.
     if search(Strategy::Likely(WIDE_WINDOW)) == BankResult::Order {
         return BankResult::Order;
     }
@@ -158,10 +165,10 @@ fn search_with(
     }
 }
 
-/// The limits on transfers of unknown outcome between two reads.
+/// The limits on the search among transfers of unknown outcome.
 #[derive(Clone, Copy)]
 struct Effort {
-    /// The maximum number of them between two reads.
+    /// The maximum number of transfers of unknown outcome between two reads.
     unknown: usize,
     /// The maximum number of sets that lead to a read.
     ways: usize,
@@ -169,8 +176,8 @@ struct Effort {
     steps: u32,
 }
 
-/// The efforts in the order in which they are tried. Usually few such transfers take effect at a
-/// time, but many do after an outage. The last effort has no limits.
+/// The efforts in the order in which they are tried. Usually few transfers of unknown outcome take
+/// effect at a time, but many do after an outage. The last effort has no limits.
 const EFFORTS: [Effort; 5] = [
     Effort::new(1, usize::MAX, u32::MAX),
     Effort::new(3, 16, 1 << 14),
@@ -198,9 +205,11 @@ const IDLE_MAX: u32 = 1 << 17;
 /// The number of steps without progress after which `Strategy::Likely` widens its window.
 const LIKELY_IDLE_MAX: u32 = 1 << 12;
 
-/// The first size of that window. It grows fourfold while the search is stuck at the same event.
+/// The initial size of the window of `Strategy::Likely`. The window grows fourfold while the search
+/// is stuck at the same event.
 const NEAR_EVENTS: u32 = 32;
 
+/// The reason why one run of the search stopped.
 enum BankStatus {
     Explained,
     Refuted,
@@ -214,7 +223,7 @@ enum BankStatus {
 struct BankEvents<'a> {
     operations: &'a [TimedOp],
     events: Vec<BankEvent>,
-    /// The different transfers.
+    /// The distinct transfers, one for each kind.
     kinds: Vec<Transfer>,
     /// By operation, its position in `kinds`; [`NO_KIND`] for a read.
     kind_of: Vec<usize>,
@@ -225,6 +234,7 @@ struct BankEvents<'a> {
 /// The kind of a read.
 const NO_KIND: usize = usize::MAX;
 
+/// The invocation of an operation, or its completion if `ends` is true.
 #[derive(Clone, Copy)]
 struct BankEvent {
     at: u64,
@@ -274,11 +284,12 @@ impl<'a> BankEvents<'a> {
         bank
     }
 
-    /// The kind of a transfer; `None` for a read.
+    /// Returns the kind of a transfer; `None` for a read.
     fn transfer_kind(&self, operation: u32) -> Option<usize> {
         Some(self.kind_of[operation as usize]).filter(|&kind| kind != NO_KIND)
     }
 
+    /// Returns the balances that a read returned; `None` for a transfer.
     fn balances_read(&self, operation: u32) -> Option<&[Money]> {
         match &self.operations[operation as usize].kind {
             BankKind::Read(found) => Some(found),
@@ -287,12 +298,12 @@ impl<'a> BankEvents<'a> {
     }
 }
 
-/// The state after a partial order. It determines the balances.
+/// The state of the search after a partial order. The state determines the balances.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct BankState {
     /// The next event that is not accounted for.
     at: u32,
-    /// The operations that are open there and have no place yet.
+    /// The operations that are open at that event and have no place yet.
     waiting: Vec<u32>,
     /// The transfers of unknown outcome that took effect.
     used: UsedSet,
@@ -306,23 +317,24 @@ impl BankState {
     };
 }
 
+/// A frame of the depth-first search: a state, and the moves to try from it.
 struct BankFrame {
     state: BankState,
     balances: Vec<Money>,
     /// The moves that are left to try, the best last.
     choices: Vec<BankMove>,
-    /// Its bytes on the heap when they were last counted.
+    /// The frame's bytes on the heap when they were last counted.
     heap: usize,
-    /// The list that follows `choices`.
+    /// The list of moves to generate once `choices` is empty.
     next: NextChoices,
 }
 
-/// The choices of a frame, one list after the other.
+/// The lists of moves that a frame generates, in the order in which it tries them.
 #[derive(Clone, Copy)]
 enum NextChoices {
     /// Moves without transfers of unknown outcome.
     Known,
-    /// Moves with some.
+    /// Moves with at least one transfer of unknown outcome.
     Unknown,
     /// Single transfers, which bring money for others.
     Single,
@@ -339,7 +351,8 @@ enum Listing {
     Ended,
 }
 
-/// Transfers, by kind, and the read that returns the balances after them.
+/// A step of the search: some transfers, by kind, and optionally the read that returns the balances
+/// after them.
 struct BankMove {
     transfers: Vec<usize>,
     read: Option<u32>,
@@ -359,16 +372,17 @@ impl BankFrame {
     }
 }
 
-/// The bytes of a list that grows no more.
+/// Returns the heap bytes of a list that will not grow.
 fn vec_bytes<T>(list: &Vec<T>) -> usize {
     heap_size::allocated(list.capacity() * size_of::<T>())
 }
 
+/// A depth-first search for an order, with one strategy.
 struct BankSearch<'a> {
     bank: &'a BankEvents<'a>,
     initial: &'a [Money],
     strategy: Strategy,
-    /// By region, a position in [`EFFORTS`].
+    /// For each region of `REGION` events, a position in [`EFFORTS`].
     efforts: Vec<usize>,
     /// The number of steps since an order last got further than all others.
     idle: u32,
@@ -384,7 +398,8 @@ struct BankSearch<'a> {
     /// The state of the order that got furthest.
     furthest: BankState,
     furthest_balances: Vec<Money>,
-    /// Transfers, by kind, that lacked money there, and so may have to come earlier.
+    /// The kinds of transfers that lacked money since the search last got further. They may have to
+    /// come earlier.
     late: Vec<usize>,
     /// The window of events in which all open transfers are tried.
     near: Range<u32>,
@@ -427,11 +442,14 @@ impl<'a> BankSearch<'a> {
         let mut steps = 0_u32;
         loop {
             steps = steps.wrapping_add(1);
+            // Check the budget only at every 16th step.
             if steps.is_multiple_of(16) && !may_run(self.bytes()) {
                 return BankStatus::Ended;
             }
 
             self.idle += 1;
+            // When progress stalls, widen the window or raise the effort. Pause if neither is
+            // possible.
             let is_over = match self.strategy {
                 Strategy::Likely(most) => self.is_unlikely(most) && !self.widen_window(most),
                 _ => false,
@@ -446,6 +464,7 @@ impl<'a> BankSearch<'a> {
             if frame.state.at as usize == self.bank.events.len() {
                 return BankStatus::Explained;
             }
+            // When a frame has tried all its moves, generate its next list or backtrack.
             let Some(choice) = frame.choices.pop() else {
                 match self.list_choices(may_run) {
                     Listing::Listed => {}
@@ -465,6 +484,7 @@ impl<'a> BankSearch<'a> {
         let furthest = self.furthest.at;
         let here = self.frames.last().map(|frame| frame.state.at);
         let is_far_behind = here.is_none_or(|here| here + REGION < furthest);
+        // More effort only helps if a limit left moves out.
         self.is_cut && !is_all && (self.idle > IDLE_MAX || is_far_behind)
     }
 
@@ -473,6 +493,7 @@ impl<'a> BankSearch<'a> {
         let region = self.furthest.at / REGION;
         let first = region.saturating_sub(1);
         let efforts = &mut self.efforts[first as usize..=region as usize];
+        // The last effort is for a fresh search, which `search_with` starts.
         if efforts.iter().any(|&it| it + 2 >= EFFORTS.len()) {
             return false;
         }
@@ -515,6 +536,7 @@ impl<'a> BankSearch<'a> {
         {
             self.pop_frame();
         }
+        // With a higher effort or a wider window, visited states may have new moves.
         self.seen.clear();
         self.seen_heap = 0;
         self.idle = 0;
@@ -539,6 +561,7 @@ impl<'a> BankSearch<'a> {
         self.frames_heap -= self.frames.pop().map_or(0, |frame| frame.heap);
     }
 
+    /// Applies a move to a copy of a frame's state, and enters the result.
     fn apply_move(&mut self, mut state: BankState, mut balances: Vec<Money>, choice: &BankMove) {
         for &kind in &choice.transfers {
             self.bank.kinds[kind].apply(&mut balances, 1);
@@ -546,6 +569,8 @@ impl<'a> BankSearch<'a> {
                 let operation = state.waiting[place];
                 self.bank.operations[operation as usize].completed
             };
+            // Use the waiting transfer of this kind that completes first. If none waits, use one of
+            // unknown outcome.
             let equal = (0..state.waiting.len())
                 .filter(|&place| self.bank.kind_of[state.waiting[place] as usize] == kind);
             match equal.min_by_key(completes) {
@@ -560,9 +585,11 @@ impl<'a> BankSearch<'a> {
     /// Advances past the events that need no decision, and pushes a frame if the state is new.
     fn enter(&mut self, mut state: BankState, balances: Vec<Money>) {
         let bank = self.bank;
+        // A read that returned the current balances can be placed at once.
         let finds = |operation: u32| bank.balances_read(operation) == Some(&balances);
         state.waiting.retain(|&operation| !finds(operation));
         while let Some(event) = bank.events.get(state.at as usize) {
+            // An operation that completes without a place forces a decision.
             let is_waiting = event.ends && state.waiting.contains(&event.operation);
             if is_waiting {
                 break;
@@ -597,7 +624,7 @@ impl<'a> BankSearch<'a> {
 
     /// Gives the top frame its next list of choices.
     fn list_choices(&mut self, may_run: &mut MayRun<'_>) -> Listing {
-        // The frame leaves the stack meanwhile, so that the steps below can change both.
+        // Pop the frame for the moment, so that the calls below can borrow both it and `self`.
         let bytes = self.bytes();
         let Some(mut frame) = self.frames.pop() else {
             return Listing::Exhausted;
@@ -628,7 +655,8 @@ impl<'a> BankSearch<'a> {
         listing
     }
 
-    /// Lists the moves that lead to a waiting read, or that place the transfer which ends now.
+    /// Lists the moves that lead to a waiting read, or that place the transfer which completes at
+    /// the frame's event.
     fn list_moves(
         &mut self,
         frame: &mut BankFrame,
@@ -649,8 +677,10 @@ impl<'a> BankSearch<'a> {
             return Listing::Ended;
         };
 
-        // The last move is tried first: the nearest read, and of those the one that ends now.
+        // The last move is tried first: the read that needs the fewest transfers, and among equals
+        // the read that ends now.
         moves.sort_by_key(|choice| Reverse((choice.transfers.len(), choice.read != Some(due))));
+        // As a last resort, place only the transfer that ends now.
         if let (Some(kind), Outcomes::Known) = (due_kind, outcomes) {
             moves.insert(0, BankMove::new(vec![kind], None));
         }
@@ -665,7 +695,7 @@ impl<'a> BankSearch<'a> {
         Listing::Listed
     }
 
-    /// The sets of transfers that lead to each waiting read; `None` if a limit was reached.
+    /// Returns the sets of transfers that lead to each waiting read; `None` if a limit was reached.
     fn moves_to_reads(
         &mut self,
         frame: &BankFrame,
@@ -703,7 +733,8 @@ impl<'a> BankSearch<'a> {
             }
 
             self.is_cut |= ways.is_cut;
-            // A step among subsets is much cheaper than one of this search.
+            // A step of the subset search is much cheaper than a step of this search, so it counts
+            // for 1/64.
             self.idle += ways.steps >> 6;
             bytes += ways.bytes();
             let found = ways.found.into_iter();
@@ -728,8 +759,8 @@ impl<'a> BankSearch<'a> {
         });
     }
 
-    /// The moves of one transfer that no read asks for: those that pay for the transfer which ends
-    /// now, those that lack money later, and any others that the strategy tries.
+    /// Returns the moves of a single transfer that no read asks for: transfers that pay for the one
+    /// which ends now, transfers that lack money later, and any others that the strategy tries.
     fn single_moves(&self, frame: &BankFrame) -> Vec<BankMove> {
         let kinds = &self.bank.kinds;
         let due = self.bank.events[frame.state.at as usize].operation;
@@ -760,8 +791,9 @@ impl<'a> BankSearch<'a> {
             .collect()
     }
 
-    /// A transfer that lacks money later may have it now. Adds the moves that place it together
-    /// with others that cancel it out, so that the balances stay as the reads found them.
+    /// Adds the moves that place a transfer together with others that cancel it out, so that the
+    /// balances stay as the reads found them. This helps a transfer that lacks money later, but may
+    /// have it now.
     fn add_cancelling_moves(&self, frame: &mut BankFrame, may_run: &mut MayRun<'_>) {
         let kinds = &self.bank.kinds;
         for &operation in &frame.state.waiting {
@@ -791,7 +823,7 @@ impl<'a> BankSearch<'a> {
         }
     }
 
-    /// The evidence after a refutation.
+    /// Returns the operation at which the furthest order is stuck, after a refutation.
     fn stuck_at(&self, may_run: &mut MayRun<'_>) -> StuckAt {
         let op = self.bank.events[self.furthest.at as usize].operation;
         let missing = match self.strategy {
@@ -824,6 +856,7 @@ impl<'a> BankSearch<'a> {
         let bytes = self.bytes();
         let mut earlier = (0..read as usize).rev().filter(had_completed);
         earlier.find(|&place| {
+            // Undo this transfer, and see whether the open transfers then explain the read.
             let mut wanted = difference(found, &self.furthest_balances);
             self.bank.kinds[self.bank.kind_of[place]].apply(&mut wanted, 1);
             let mut ways = SubsetSearch::new(self.bank, &supply, None);
@@ -833,7 +866,8 @@ impl<'a> BankSearch<'a> {
     }
 }
 
-/// Puts transfers into an order that overdraws no account, if one is found soon.
+/// Reorders `transfers` so that no account is overdrawn. Returns false if it finds no such order
+/// within `STEPS_MAX` steps.
 fn order_covered(
     kinds: &[Transfer],
     balances: &[Money],

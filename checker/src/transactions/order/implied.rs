@@ -1,11 +1,13 @@
 //! Infers the edges that follow from reads, before the solver decides anything.
 //!
-//! Take a read, the write that it returned, and another write of the key. If that one precedes the
-//! read, it precedes the write. If it follows the write, it follows the read. For example, T1 and
-//! then T2 write x in one session, and T3 reads the x of T1. Then T3 precedes T2.
+//! Take a read, the write that it returned, and another write of the key. If the other write
+//! precedes the read, it also precedes the returned write. If it follows the returned write, it
+//! also follows the read. For example, T1 and then T2 write x in one session, and T3 reads the x of
+//! T1. Then T3 precedes T2.
 //!
-//! Each new edge can imply others, until nothing follows. This settles nearly all that the
-//! histories of a real store leave open (like the pruning of PolySI: Huang et al. 2023, §4.3).
+//! Each new edge can imply others, so inference repeats until nothing new follows. This settles
+//! nearly every choice in the histories of a real store (like the pruning of PolySI: Huang et al.
+//! 2023, §4.3).
 //!
 //! Reachability is kept in vector clocks over chains of transactions, which play the role of
 //! sessions. Each round looks only at the changes since the last one.
@@ -21,7 +23,7 @@ use super::{ALL, PolyWrite, Polygraph};
 use crate::digraph::Digraph;
 use crate::linearizability::limiter::MayRun;
 
-/// No vertex, edge or write.
+/// The placeholder for a missing vertex, edge or write.
 const NONE: u32 = u32::MAX;
 
 /// The maximum number of chains. Each vertex has two clocks with an entry for each.
@@ -33,9 +35,9 @@ const VERTICES_AT_ONCE: usize = 1 << 12;
 /// Edges that follow from a polygraph's reads.
 pub(super) struct ImpliedEdges {
     links: Digraph<()>,
-    /// So many of them were given.
+    /// The number of edges in `links` that the polygraph already had. They come first.
     given: usize,
-    /// Of the others, why they follow.
+    /// The reason for each inferred edge.
     reasons: Vec<EdgeCause>,
 }
 
@@ -53,13 +55,14 @@ struct Inference {
     reader: u32,
 }
 
+/// The reason why an edge was inferred.
 #[derive(Clone, Copy)]
 struct EdgeCause {
     /// The ends of the path that implies the edge.
     path: Ends,
     /// The transaction whose read implies the edge, or [`NONE`].
     reader: u32,
-    /// So many edges were known when it was found.
+    /// The number of edges that were known when this edge was inferred.
     known: usize,
 }
 
@@ -83,7 +86,8 @@ impl ImpliedEdges {
             if let Err(cycle) = implied.propagate(poly, &chains, &mut seen_edges, may_run) {
                 return (implied, Some(cycle));
             }
-            // What is known by now makes longer chains.
+            // The new edges allow longer chains. Another round helps only if the chains left
+            // transactions out.
             if chains.are_all || implied.links.edges.len() == known || !may_run(implied.bytes()) {
                 return (implied, None);
             }
@@ -136,7 +140,7 @@ impl ImpliedEdges {
         (size_of::<EdgeCause>() + 7 * size_of::<u32>()) * self.links.edges.len()
     }
 
-    /// The polygraph's graph with all that follows.
+    /// Returns the polygraph's graph with all inferred edges.
     pub(super) fn graph(&self, poly: &Polygraph) -> TxnGraph {
         let mut edges = poly.graph.edges.clone();
         let implied = self.links.edges[self.given..].iter();
@@ -144,7 +148,7 @@ impl ImpliedEdges {
         TxnGraph::new(poly.graph.transactions, poly.graph.vertices(), edges)
     }
 
-    /// These vertices, and all on which the inferred edges between them depend.
+    /// Returns these vertices, and all vertices on which the inferred edges between them depend.
     pub(super) fn with_causes(&self, vertices: Vec<u32>) -> Vec<u32> {
         let mut known: FxHashSet<u32> = FxHashSet::default();
         let mut handled: FxHashSet<u32> = FxHashSet::default();
@@ -156,6 +160,7 @@ impl ImpliedEdges {
             let mut more = Vec::new();
             for &vertex in &known {
                 for (number, to) in self.links.edges_from(vertex) {
+                    // A given edge needs no cause.
                     let Some(place) = (number as usize).checked_sub(self.given) else {
                         continue;
                     };
@@ -168,6 +173,7 @@ impl ImpliedEdges {
                         from: first,
                         to: last,
                     } = reason.path;
+                    // Use only the edges that were known then, so that no edge justifies itself.
                     let path = self.links.shortest_path(first, last, reason.known as u32);
                     more.extend(sources(&self.links, path.unwrap_or_default()));
                     more.extend([last, reason.reader]);
@@ -189,8 +195,8 @@ fn sources(links: &Digraph<()>, edges: Vec<u32>) -> Vec<u32> {
     edges.into_iter().map(from).collect()
 }
 
-/// By transaction, its predecessors, each after its nearness. Its own first half is the nearest,
-/// and the last transaction of its session is next.
+/// Returns the predecessors of each transaction, as `(nearness, vertex)`. The transaction's own
+/// first half is the nearest, and the last transaction of its session is next.
 fn predecessors(graph: &TxnGraph) -> Vec<Vec<(u8, u32)>> {
     let mut before = vec![Vec::new(); graph.transactions as usize];
     for edge in &graph.edges {
@@ -209,8 +215,10 @@ fn predecessors(graph: &TxnGraph) -> Vec<Vec<(u8, u32)>> {
 /// Chains of transactions, in which each precedes the next.
 struct ChainCover {
     count: u32,
-    /// By vertex of a transaction, its chain and its place there, if that is kept.
+    /// By vertex of a transaction, its chain and its position in that chain; `NONE` if it is in no
+    /// chain.
     places: Vec<(u32, u32)>,
+    /// True if every transaction is in a chain.
     are_all: bool,
 }
 
@@ -294,15 +302,16 @@ impl ChainCover {
     }
 }
 
-/// By vertex, how many of each chain stand before it, itself among them.
+/// A vector clock for each vertex: the number of vertices of each chain that precede it, including
+/// itself.
 struct ChainClocks<'a> {
     chains: &'a ChainCover,
     counts: Vec<u32>,
-    /// The same when it was last told what follows.
+    /// The values of `counts` when edges were last inferred for each vertex.
     handled: Vec<u32>,
-    /// So many edges are in them.
+    /// The number of edges that the clocks account for.
     known: usize,
-    /// Vertices that somebody new stands before.
+    /// The vertices that gained a predecessor in the last update.
     changed: Vec<u32>,
 }
 
@@ -346,7 +355,8 @@ impl<'a> ChainClocks<'a> {
             mine.clear();
             mine.extend_from_slice(&self.counts[self.row(vertex)]);
             for (number, to) in links.edges_from(vertex) {
-                // The last ones come first.
+                // The newest edges come first. If the vertex's clock is unchanged, its old edges
+                // pass on nothing new.
                 if !is_new && (number as usize) < self.known {
                     break;
                 }
@@ -363,7 +373,8 @@ impl<'a> ChainClocks<'a> {
         Ok(())
     }
 
-    /// How many of a chain stand before a transaction's vertex, itself not among them.
+    /// Returns the number of vertices of a chain that precede a transaction's vertex, excluding
+    /// itself.
     fn before(&self, vertex: u32, chain: u32) -> u32 {
         let count = self.counts[self.row(vertex).start + chain as usize];
         count - u32::from(self.chains.places[vertex as usize].0 == chain)
@@ -382,17 +393,18 @@ struct KeyIndex {
     writers: Vec<KeyWriter>,
     /// By writer, its place in its chain.
     places: Vec<u32>,
-    /// By writer, where the transaction began, if that is in the same chain.
+    /// By writer, the position in its chain at which its transaction began. If that is in another
+    /// chain, the writer's own position.
     begun: Vec<u32>,
-    /// Where those of a key in a chain begin, with the chain.
+    /// The groups of writers that share a key and a chain, as `(first writer, chain)`.
     groups: Vec<(u32, u32)>,
-    /// Where the groups of each key begin.
+    /// By key, the position of its first group in `groups`.
     keys: Vec<u32>,
-    /// By writer, who read what it wrote.
+    /// By writer, the vertices that read its version.
     readers: Vec<Vec<u32>>,
-    /// By vertex, which writers' versions it read.
+    /// By vertex, the writers whose versions it read.
     reads: Vec<Vec<u32>>,
-    /// By vertex, which writers it is.
+    /// By vertex, its own entries in `writers`.
     writes: Vec<Vec<u32>>,
     may_overlap: bool,
 }
@@ -406,12 +418,13 @@ struct KeyWriter {
     key: u32,
 }
 
-/// The writers of a key in a chain, of which more precede a vertex than in the last round.
+/// The writers of a key in one chain, where more of that chain precedes a vertex than in the last
+/// round.
 struct NewWriters {
     group: Range<u32>,
-    /// The number of the chain's vertices that preceded it in the last round.
+    /// The number of the chain's vertices that preceded the vertex in the last round.
     before: u32,
-    /// The number of those that precede it now, without itself.
+    /// The number of the chain's vertices that precede the vertex in this round, excluding itself.
     now: u32,
 }
 
@@ -455,7 +468,7 @@ impl KeyIndex {
             keys.writes[write.txn as usize].push(number);
             numbers.insert((write.key, write.txn), number);
         }
-        // These mark the ends of the last key and of the last group.
+        // Two sentinels mark the ends of the last key and of the last group.
         keys.keys.push(keys.groups.len() as u32);
         keys.groups.push((numbers.len() as u32, NONE));
 
@@ -493,7 +506,7 @@ impl KeyIndex {
         }
     }
 
-    /// The writers of a key, for each chain in which `vertex` has new predecessors.
+    /// Returns the writers of a key, for each chain in which `vertex` has new predecessors.
     fn new_writers<'a>(
         &'a self,
         clocks: &'a ChainClocks<'_>,
@@ -515,7 +528,8 @@ impl KeyIndex {
         })
     }
 
-    /// The last writer other than `except` among the new predecessors, going by these `places`.
+    /// Returns the last writer other than `except` among the new predecessors. `places` gives each
+    /// writer's position in its chain.
     fn newest(
         &self,
         places: &[u32],
@@ -530,7 +544,8 @@ impl KeyIndex {
         Some(self.writers[last])
     }
 
-    /// A writer of a key that precedes a read also precedes the writer whose version was read.
+    /// Infers write-write edges: a writer of a key that precedes a read also precedes the writer
+    /// whose version was read.
     fn infer_ww(
         &self,
         clocks: &ChainClocks<'_>,
@@ -557,10 +572,12 @@ impl KeyIndex {
         }
     }
 
-    /// The readers of a version precede every writer that follows that version.
+    /// Infers read-write edges: the readers of a version precede every writer that follows that
+    /// version.
     fn infer_rw(&self, clocks: &ChainClocks<'_>, number: u32, emit: &mut impl FnMut(Inference)) {
         let write = self.writers[number as usize];
-        // Those before its own chain's last write of the key have been told of that.
+        // Skip the writers that precede the previous write of the key in this chain. Their readers
+        // get an edge to that write instead.
         let chain_of = |txn: u32| clocks.chains.places[txn as usize].0;
         let previous = number.checked_sub(1).map(|it| self.writers[it as usize]);
         let chain = Some(chain_of(write.txn)).filter(|chain| *chain != NONE);
@@ -575,7 +592,8 @@ impl KeyIndex {
             {
                 let seen = self.writers[number as usize];
                 for &reader in &self.readers[number as usize] {
-                    // Whoever is in no chain has its turn once chains are longer.
+                    // A reader that is in no chain is handled in a later round, when the chains are
+                    // longer.
                     let is_other =
                         reader != write.since && reader != write.txn && chain_of(reader) != NONE;
                     if is_other && !clocks.reaches(reader, write.txn) {
@@ -596,7 +614,8 @@ impl KeyIndex {
         }
     }
 
-    /// Another writer of the key that began before this one ended also ended before this one began.
+    /// Infers that writers of a key do not overlap: another writer that began before this one ended
+    /// also ended before this one began.
     fn infer_disjoint(
         &self,
         clocks: &ChainClocks<'_>,
@@ -623,7 +642,7 @@ impl KeyIndex {
     }
 }
 
-/// Where those of a group end that have an earlier place in its chain.
+/// Returns the end of the writers in `group` whose position in the chain is below `place`.
 fn group_end(places: &[u32], group: &Range<u32>, place: u32) -> u32 {
     let places = &places[group.start as usize..group.end as usize];
     group.start + places.partition_point(|&it| it < place) as u32

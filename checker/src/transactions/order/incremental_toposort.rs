@@ -1,9 +1,8 @@
-//! An order of vertices that agrees with a graph while edges come and go
-//! (Pearce & Kelly 2007, §3).
+//! Keeps a topological order of a graph while edges are added and removed (Pearce & Kelly 2007,
+//! §3). The solver uses it to notice when a decision closes a cycle.
 //!
-//! An edge that agrees with the order costs nothing. Another costs as much as
-//! there is between its ends, and then the order agrees with it for good, also
-//! when it is gone.
+//! Adding an edge that agrees with the order costs nothing. Any other edge costs time in proportion
+//! to the part of the graph between its ends. Removing an edge leaves the order unchanged.
 
 use std::collections::VecDeque;
 
@@ -16,14 +15,14 @@ pub(super) struct TopoOrder {
     ranks: Vec<u32>,
     onward: Vec<Vec<HalfEdge>>,
     backward: Vec<Vec<HalfEdge>>,
-    /// Edges that can go, in the order in which they came.
+    /// The removable edges, in the order in which they were added.
     added: Vec<(u32, u32)>,
     searches: u32,
     /// By vertex, the last search that met it.
     stamps: Vec<u32>,
-    /// By vertex that a search met, where it came from.
+    /// By vertex, the edge through which a forward search reached it.
     from: Vec<HalfEdge>,
-    /// How many edges were looked at.
+    /// The number of edges that all searches have visited.
     pub(super) looked_at: u64,
 }
 
@@ -31,15 +30,16 @@ pub(super) struct TopoOrder {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct HalfEdge {
     pub(super) vertex: u32,
-    /// What the edge is due to; [`FIXED`] if it is always there.
+    /// The caller's reason for the edge; [`FIXED`] if the edge is permanent.
     pub(super) due_to: u32,
 }
 
-/// Of an edge that is always there.
+/// The `due_to` of a permanent edge.
 pub(super) const FIXED: u32 = u32::MAX;
 
 impl TopoOrder {
-    /// The graph, and an order that agrees with it.
+    /// Starts from a graph, whose edges are permanent, and the `ranks` of a topological order of
+    /// it.
     pub(super) fn new(graph: &TxnGraph, ranks: Vec<u32>) -> Self {
         let count = graph.vertices() as usize;
         let (vertex, due_to) = (0, FIXED);
@@ -61,10 +61,11 @@ impl TopoOrder {
         self.ranks[vertex as usize]
     }
 
-    /// Adds an edge that is due to something. If it closes a cycle it is not
-    /// added; the way back from its end to its beginning is the answer then, each
-    /// vertex with the edge that leads to it.
+    /// Adds an edge with the reason `due_to`. If the edge would close a cycle, it is not added. The
+    /// error then has the path back from `to` to `from`: each vertex with the edge that leads to
+    /// it.
     pub(super) fn add(&mut self, from: u32, to: u32, due_to: u32) -> Result<(), Vec<HalfEdge>> {
+        // The edge points backwards, so the vertices between its ends must be reordered.
         if self.rank(from) > self.rank(to) {
             let after = self.search_forward(to, from)?;
             let before = self.search_backward(from, to);
@@ -75,12 +76,12 @@ impl TopoOrder {
         Ok(())
     }
 
-    /// How many edges can go.
+    /// Returns the number of removable edges.
     pub(super) fn added(&self) -> usize {
         self.added.len()
     }
 
-    /// Takes away all edges that were added but the first, so many.
+    /// Removes all added edges except the first `count`.
     pub(super) fn truncate(&mut self, count: usize) {
         for (from, to) in self.added.drain(count..).rev() {
             self.onward[from as usize].pop();
@@ -102,8 +103,8 @@ impl TopoOrder {
         });
     }
 
-    /// What can be reached from a vertex without going past the place of `last`; the
-    /// way to `last` if that is among it.
+    /// Returns the vertices that `first` reaches without passing the rank of `last`. If `last` is
+    /// among them, returns the path to it as the error.
     fn search_forward(&mut self, first: u32, last: u32) -> Result<Vec<u32>, Vec<HalfEdge>> {
         self.searches += 1;
         self.stamps[first as usize] = self.searches;
@@ -130,7 +131,7 @@ impl TopoOrder {
         Ok(found)
     }
 
-    /// What leads to a vertex from behind the place of `first`.
+    /// Returns the vertices that reach `last` and rank after `first`.
     fn search_backward(&mut self, last: u32, first: u32) -> Vec<u32> {
         self.searches += 1;
         self.stamps[last as usize] = self.searches;
@@ -151,8 +152,8 @@ impl TopoOrder {
         found
     }
 
-    /// Puts what stands `before` in front of what stands `after`, in the places that
-    /// they have together.
+    /// Moves the vertices of `before` in front of those of `after`, reusing the ranks that they
+    /// hold between them.
     fn reorder(&mut self, mut before: Vec<u32>, mut after: Vec<u32>) {
         before.sort_unstable_by_key(|&vertex| self.rank(vertex));
         after.sort_unstable_by_key(|&vertex| self.rank(vertex));
@@ -164,7 +165,7 @@ impl TopoOrder {
         }
     }
 
-    /// The way that was just found, from behind its first vertex on.
+    /// Returns the path that the forward search just found, without its first vertex.
     fn path(&self, first: u32, last: u32) -> Vec<HalfEdge> {
         let mut way = Vec::new();
         let mut vertex = last;
@@ -182,8 +183,8 @@ impl TopoOrder {
 mod tests {
     use super::*;
 
-    /// Random edges come and go; the order agrees with those that are there, and one
-    /// is refused exactly if there is a way back.
+    /// Adds and removes random edges. The order must agree with the current edges, and an edge is
+    /// refused exactly if there is a path back.
     #[test]
     fn the_order_agrees_with_all_edges() {
         const COUNT: u32 = 12;

@@ -1,10 +1,10 @@
 //! Explains why transactions have no order. It finds a minimal set of them, and the cycle that
 //! their reads imply.
 //!
-//! Take a read, the write that it returned, and another write of the key. If that one follows the
-//! write, it follows the read. If it precedes the read, it precedes the write. For example, T3
-//! reads the x of T1 and the y of T2, and both wrote both keys. T2 precedes the read of x, so it
-//! precedes T1. The read of y gives the opposite edge.
+//! Take a read, the write that it returned, and another write of the key. If the other write
+//! follows the returned write, it also follows the read. If it precedes the read, it also precedes
+//! the returned write. For example, T3 reads the x of T1 and the y of T2, and both wrote both keys.
+//! T2 precedes the read of x, so it precedes T1. The read of y gives the opposite edge.
 //!
 //! These edges usually close a cycle. If they do not, the witness only says that there is no order.
 
@@ -24,7 +24,7 @@ use crate::linearizability::limiter::MayRun;
 /// The maximum number of vertices among which a cycle is sought. Each inferred edge costs a search.
 const VERTICES_MAX: u32 = 256;
 
-/// The evidence that some of the `blamed` vertices show, which have no order.
+/// Builds the evidence from the `blamed` vertices, which have no order.
 pub(super) fn evidence(
     all: &Transactions,
     poly: &Polygraph,
@@ -47,15 +47,15 @@ pub(super) fn evidence(
     let unordered = || Evidence::without_order((0..few.graph.transactions / halves).collect());
     let mut evidence = cycle.unwrap_or_else(unordered);
 
-    // Translate the numbers among the few back to those of the history.
+    // Translate the numbers of the restricted polygraph back to those of the history.
     for txn in &mut evidence.transactions {
         *txn = vertices[(*txn * halves) as usize] / halves;
     }
     evidence
 }
 
-/// Leaves out what need not be there, in ever smaller parts (delta debugging, Zeller &
-/// Hildebrandt 2002), as long as there is time.
+/// Removes the vertices that the refutation does not need, in ever smaller chunks (delta debugging,
+/// Zeller & Hildebrandt 2002), until a limit is reached.
 fn minimize(poly: &Polygraph, mut left: Vec<u32>, may_run: &mut MayRun<'_>) -> Vec<u32> {
     let mut size = left.len().div_ceil(2);
     loop {
@@ -77,8 +77,8 @@ fn minimize(poly: &Polygraph, mut left: Vec<u32>, may_run: &mut MayRun<'_>) -> V
 }
 
 impl Polygraph {
-    /// The polygraph of some vertices, which are sorted. A read is left out with any of its
-    /// writers.
+    /// Returns the polygraph of only these vertices, which must be sorted. A read is left out if
+    /// any of its writers is.
     fn restrict_to(&self, vertices: &[u32]) -> Polygraph {
         let place = |vertex: u32| vertices.binary_search(&vertex).ok().map(|it| it as u32);
         let mut edges = Vec::new();
@@ -122,14 +122,16 @@ struct CycleFinder<'a> {
     all: &'a Transactions,
     poly: &'a Polygraph,
     graph: Digraph<Edge>,
-    /// Of the edges that were not there at first, why they are.
+    /// The reason for each inferred edge, in the order in which the edges were added.
     causes: Vec<Derivation>,
 }
 
+/// The reason why an edge was inferred.
 struct Derivation {
-    /// From who wrote what was read to who read it, if it is due to a read.
+    /// The write-read edge of the read that implies the edge, if a read does.
     read: Option<Edge>,
-    /// The way from the one to the other write, or from that to the read.
+    /// The path that implies the edge: from one write to the other, or from the other write to the
+    /// read.
     way: Vec<Edge>,
 }
 
@@ -147,6 +149,7 @@ impl<'a> CycleFinder<'a> {
         }
     }
 
+    /// Infers edges until they close a cycle, and explains it. Returns `None` if they never do.
     fn cycle(mut self) -> Option<Evidence> {
         loop {
             let before = self.causes.len();
@@ -155,6 +158,7 @@ impl<'a> CycleFinder<'a> {
                 return self.explain_cycle();
             }
             for read in &self.poly.reads {
+                // Only a read with a single possible writer implies edges.
                 let [seen] = read.writers.as_slice() else {
                     continue;
                 };
@@ -174,11 +178,14 @@ impl<'a> CycleFinder<'a> {
         }
     }
 
-    /// Adds what follows for a read, the write that it saw and another one.
+    /// Adds the edges that follow from a read, the write that it saw and another write. Returns the
+    /// evidence if they close a cycle.
     fn infer(&mut self, read: &PolyRead, seen: &PolyWrite, other: &PolyWrite) -> Option<Evidence> {
         let reader = (read.txn, read.place);
         let overwrites = (seen.since, seen.place);
         let (seen, other) = ((seen.txn, seen.place), (other.txn, other.place));
+        // If `seen` precedes `other`, so does the reader. If `other` precedes the reader, it also
+        // precedes `seen`.
         for (from, to, new) in [
             (seen.0, other.0, Edge::new(RW, reader, other)),
             (other.0, reader.0, Edge::new(WW, other, overwrites)),
@@ -229,7 +236,7 @@ impl<'a> CycleFinder<'a> {
         Some(path.into_iter().map(label).collect())
     }
 
-    /// The cycle in words, followed by the reasons for its inferred edges.
+    /// Explains the cycle in words, followed by the reasons for its inferred edges.
     fn explain_cycle(&self) -> Option<Evidence> {
         let halves = if self.poly.is_split() { 2 } else { 1 };
         // A witness shows whole transactions.

@@ -20,16 +20,17 @@ use super::super::level::Guarantee;
 use super::super::versions::VersionIndex;
 use super::{PolyWrite, Polygraph};
 
-/// What reads, and what writes, of a vertex.
+/// The two halves of a vertex: the first reads, and the second writes.
 const READS: u32 = 0;
 const WRITES: u32 = 1;
 
+/// Returns the number of one half of a vertex in the split graph.
 const fn half(vertex: u32, which: u32) -> u32 {
     2 * vertex + which
 }
 
 impl Polygraph {
-    /// The same with every transaction in two halves.
+    /// Returns this polygraph with every transaction split into two halves.
     pub(super) fn split(mut self, versions: &VersionIndex<'_>) -> Self {
         for read in &mut self.reads {
             read.txn = half(read.txn, READS);
@@ -64,7 +65,8 @@ impl Polygraph {
     }
 }
 
-/// Both halves of every vertex of which there is one.
+/// Returns both halves of every vertex that has at least one half in `vertices`, which must be
+/// sorted.
 pub(super) fn both_halves(vertices: &[u32]) -> Vec<u32> {
     let mut whole: Vec<u32> = vertices.iter().map(|vertex| vertex / 2).collect();
     whole.dedup();
@@ -72,25 +74,28 @@ pub(super) fn both_halves(vertices: &[u32]) -> Vec<u32> {
     whole.into_iter().flat_map(halves).collect()
 }
 
-/// An edge between vertices whose halves one joins; nothing for one within a vertex.
+/// Converts an edge between halves into an edge between whole vertices; `None` if it joins the two
+/// halves of one vertex.
 pub(super) fn join_halves(edge: &Edge) -> Option<Edge> {
     let (from, to) = (edge.from / 2, edge.to / 2);
     (from != to).then_some(Edge { from, to, ..*edge })
 }
 
-/// The graph with both halves of every vertex. Of one between transactions the first
-/// half leads to what reads, and the second to what writes.
+/// Builds the graph with both halves of every vertex. For a junction (a vertex between
+/// transactions), the first half leads to reading halves, and the second to writing halves.
 fn split_graph(graph: &TxnGraph, may_overlap: bool) -> TxnGraph {
     let mut edges = Vec::with_capacity(graph.edges.len() + graph.transactions as usize);
     for vertex in 0..graph.vertices() {
         let is_between = !graph.is_transaction(vertex);
         for which in [READS, WRITES] {
+            // A transaction reads before it writes.
             if which == READS && !is_between {
                 let [reads, writes] = [READS, WRITES].map(|it| (half(vertex, it), NOWHERE));
                 edges.push(Edge::new(ON, reads, writes));
             }
             for at in graph.edges_from(vertex) {
                 let edge = graph.edges[at as usize];
+                // Choose the half that the edge leaves, and the half at which it arrives.
                 let (leaves, arrives) = match edge.kind {
                     RW => (READS, WRITES),
                     UW if may_overlap => continue,

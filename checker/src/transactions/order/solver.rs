@@ -1,5 +1,5 @@
-//! Decides for many pairs of vertices which comes first, so that all clauses hold and there is no
-//! cycle.
+//! A small SAT solver for the search in `order`. It decides for many pairs of vertices which comes
+//! first, so that all clauses hold and the graph has no cycle.
 //!
 //! A clause requires one of its literals. A literal says that one vertex precedes another, or is a
 //! plain choice. For example, take the edge a → b, and the clauses "b before c" and "c before a, or
@@ -26,7 +26,7 @@ pub(super) const fn not(literal: Literal) -> Literal {
     literal ^ 1
 }
 
-/// No clause.
+/// The placeholder for a missing clause.
 const NONE: u32 = u32::MAX;
 
 /// The number of conflicts before the first restart. Later intervals grow.
@@ -37,22 +37,24 @@ const CONFLICTS_MIN: u64 = 64;
 pub(super) struct SatSolver {
     pub(super) topology: TopoOrder,
     variables: Vec<SatVariable>,
-    /// The variable of each pair, the smaller vertex first.
+    /// The variable for each pair of vertices, the smaller vertex first.
     pairs: FxHashMap<(u32, u32), u32>,
     clauses: Vec<Clause>,
-    /// By literal, the clauses that are looked at when it no longer holds.
+    /// By literal, the clauses to visit when the literal becomes false.
     watches: Vec<Vec<u32>>,
-    /// What was decided, in order.
+    /// The assigned literals, in order of assignment.
     trail: Vec<Literal>,
     decisions: Vec<Decision>,
-    /// What follows from the trail before is known.
+    /// The number of literals on the trail whose consequences are known.
     propagated: usize,
-    /// What is undecided, by how often it was in a conflict.
+    /// The unassigned variables, by their weight in conflicts. May also hold some that are
+    /// assigned.
     open: BinaryHeap<(u64, Reverse<u32>)>,
     conflicts: u64,
-    /// How many literals all clauses have.
+    /// The total number of literals in all clauses.
     length: usize,
-    /// The clause that cannot hold, once it is known that not all can.
+    /// The clause that is false without any decision, once the clauses are known to be
+    /// unsatisfiable.
     broken: Option<u32>,
 }
 
@@ -67,43 +69,45 @@ struct Decision {
 
 /// A clause that follows from a conflict.
 struct LearnedClause {
-    /// The first one is the only one from the level of the conflict.
+    /// The literals. Only the first is from the decision level of the conflict.
     literals: Vec<Literal>,
     origin: ClauseOrigin,
 }
 
 struct SatVariable {
-    /// What stands in front of what if it holds; the other way round if not.
+    /// The two vertices that the variable orders: the first precedes the second if it is true, and
+    /// follows it if it is false. `None` for a plain choice.
     pair: Option<(u32, u32)>,
     holds: Option<bool>,
-    /// How many decisions there were when this was known.
+    /// The decision level: the number of decisions when the variable was assigned.
     level: u32,
+    /// The clause that forced the assignment; `NONE` for a decision.
     reason: u32,
     weight: u64,
 }
 
 struct Clause {
     literals: Vec<Literal>,
-    /// Why it is true.
+    /// The reason why the clause must hold.
     origin: ClauseOrigin,
 }
 
 enum ClauseOrigin {
-    /// It was given, and is about these vertices.
+    /// The caller added the clause, and it concerns these vertices.
     Given(Vec<u32>),
-    /// Else there is a cycle through these.
+    /// The clause forbids a cycle through these vertices.
     Cycle(Vec<u32>),
-    /// It follows from these clauses, and from what holds these variables.
+    /// The clause follows from these clauses, and from the values of these variables at level 0.
     Learned(Vec<u32>, Vec<u32>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SatResult {
-    /// Everything is decided.
+    /// All variables are assigned, and all clauses hold.
     Solved,
     /// Not all clauses can hold.
     Refuted,
-    /// It was ended.
+    /// The search reached a limit.
     Ended,
 }
 
@@ -115,7 +119,7 @@ impl SatSolver {
         }
     }
 
-    /// The literal that says that one vertex precedes another.
+    /// Returns the literal that says that `one` precedes `other`.
     pub(super) fn before(&mut self, one: u32, other: u32) -> Literal {
         let pair = (one.min(other), one.max(other));
         let variable = match self.pairs.get(&pair) {
@@ -129,7 +133,7 @@ impl SatSolver {
         2 * variable + u32::from(one > other)
     }
 
-    /// A choice that is about no vertices.
+    /// Returns the literal of a new variable that orders no vertices.
     pub(super) fn new_choice(&mut self) -> Literal {
         2 * self.new_variable(None)
     }
@@ -139,15 +143,17 @@ impl SatSolver {
         self.value(literal) == Some(true)
     }
 
-    /// Adds a clause whose reason is `about` some vertices, and takes back all decisions.
+    /// Adds a clause, and takes back all decisions. `about` has the vertices to blame if the clause
+    /// takes part in a refutation.
     pub(super) fn add(&mut self, mut literals: Vec<Literal>, about: Vec<u32>) {
         self.backtrack(0);
         literals.sort_unstable();
         literals.dedup();
+        // A clause with a literal and its negation always holds.
         if literals.windows(2).any(|pair| pair[0] == not(pair[1])) {
             return;
         }
-        // What does not hold for certain is watched last.
+        // Move the false literals to the end, because the first two are watched.
         literals.sort_by_key(|&literal| self.value(literal) == Some(false));
         let number = self.store_clause(literals, ClauseOrigin::Given(about));
         self.watch_clause(number);
@@ -160,6 +166,7 @@ impl SatSolver {
         let mut steps = 0_u32;
         while self.broken.is_none() {
             steps += 1;
+            // Check the budget every 1,024 steps, or sooner if the cycle checks visited many edges.
             let much = self.topology.looked_at - looked_at > 1 << 16;
             if steps.is_multiple_of(1 << 10) || much {
                 looked_at = self.topology.looked_at;
@@ -181,7 +188,7 @@ impl SatSolver {
         SatResult::Refuted
     }
 
-    /// The vertices that show why not all clauses can hold.
+    /// Returns the vertices that show why not all clauses can hold.
     pub(super) fn blamed(&self) -> Vec<u32> {
         let mut clauses: Vec<u32> = self.broken.into_iter().collect();
         let mut seen: FxHashSet<u32> = clauses.iter().copied().collect();
@@ -193,7 +200,7 @@ impl SatSolver {
                     clauses.push(number);
                 }
             };
-            // Whatever of it holds, or does not, for certain is so for a reason.
+            // Also follow the reason of each variable that is assigned at level 0.
             let certain = |variable: u32| match &self.variables[variable as usize] {
                 it if it.holds.is_some() && it.level == 0 => it.reason,
                 _ => NONE,
@@ -243,7 +250,7 @@ impl SatSolver {
         holds.map(|holds| holds == literal.is_multiple_of(2))
     }
 
-    /// The edge that there is if a literal holds.
+    /// Returns the edge that a literal adds when it is true; `None` for a plain choice.
     fn edge(&self, literal: Literal) -> Option<(u32, u32)> {
         let (one, other) = self.variables[literal as usize / 2].pair?;
         Some(match literal % 2 {
@@ -258,8 +265,8 @@ impl SatSolver {
         self.clauses.len() as u32 - 1
     }
 
-    /// Watches a clause of which no more than the first literal is undecided or
-    /// holds, if not two do, and draws the conclusion.
+    /// Watches the first two literals of a clause; its false literals must come last. Assigns the
+    /// first literal if no other can hold, and marks the clause as broken if none can.
     fn watch_clause(&mut self, number: u32) {
         let literals = &self.clauses[number as usize].literals;
         let (first, second) = (literals.first().copied(), literals.get(1).copied());
@@ -277,6 +284,7 @@ impl SatSolver {
         }
     }
 
+    /// Makes a literal true at the current decision level.
     fn assume(&mut self, literal: Literal, reason: u32) {
         let level = self.decisions.len() as u32;
         let variable = &mut self.variables[literal as usize / 2];
@@ -285,7 +293,8 @@ impl SatSolver {
         self.trail.push(literal);
     }
 
-    /// Decides one more variable as the current order has it. Returns false if none is left.
+    /// Decides one more variable, in agreement with the current order. Returns false if none is
+    /// left.
     fn decide(&mut self) -> bool {
         while let Some((_, Reverse(number))) = self.open.pop() {
             let variable = &self.variables[number as usize];
@@ -328,8 +337,8 @@ impl SatSolver {
         self.store_clause(literals, ClauseOrigin::Cycle(vertices))
     }
 
-    /// Visits the clauses that watch a literal which has become false. Returns one that cannot
-    /// hold.
+    /// Visits the clauses that watch a literal which has become false. Returns a clause that cannot
+    /// hold, if there is one.
     fn visit_watches(&mut self, gone: Literal) -> Option<u32> {
         let mut waiting = std::mem::take(&mut self.watches[gone as usize]);
         let mut conflict = None;
@@ -356,7 +365,7 @@ impl SatSolver {
             }
             self.clauses[number as usize].literals = literals;
 
-            // Without one, the first literal has to hold.
+            // If no other literal can be watched, the first literal has to hold.
             match self.value(first) {
                 _ if other.is_some() => {}
                 Some(true) => {}
@@ -376,6 +385,7 @@ impl SatSolver {
             .map(|&literal| self.level_of(literal))
             .max()
             .unwrap_or(0);
+        // A conflict that depends on no decision refutes the clauses.
         if level == 0 {
             self.broken = Some(conflict);
             return;
@@ -428,6 +438,7 @@ impl SatSolver {
                 }
             }
 
+            // Find the latest literal on the trail that takes part in the conflict.
             place -= 1;
             while !seen.contains(&(self.trail[place] / 2)) {
                 place -= 1;

@@ -16,12 +16,13 @@ use crate::transactions::graph::{
 use crate::transactions::level::{ExtraOrder, Level};
 
 impl VersionIndex<'_> {
-    /// The dependency graph.
+    /// Builds the dependency graph.
     pub(in super::super) fn graph(&self, keeps_to: ExtraOrder) -> TxnGraph {
         EdgeSink::graph(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
 
-    /// The same graph without the micro-operations that cause its edges.
+    /// Builds the outline of the dependency graph: its edges without the micro-operations that
+    /// cause them.
     pub(in super::super) fn outline(&self, keeps_to: ExtraOrder) -> BareGraph {
         EdgeSink::outline(self.all.txns.len(), &|sink| self.relate_all(keeps_to, sink))
     }
@@ -36,6 +37,7 @@ impl VersionIndex<'_> {
         }
     }
 
+    /// Orders the writers of a key whose order is unknown by the time of their commits.
     fn relate_by_guess(&self, key: u32, sink: &mut EdgeSink) {
         let is_list = self.all.is_list(key);
         let mut writers = self.writers(key, &|write| {
@@ -70,7 +72,7 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// Adds the edges of all keys, and those of sessions and real time as far as they count.
+    /// Adds the edges of all keys, and the session and real-time edges that `keeps_to` asks for.
     pub(in super::super) fn relate_all(&self, keeps_to: ExtraOrder, sink: &mut EdgeSink) {
         for key in 0..self.all.keys.len() as u32 {
             if self.all.is_list(key) {
@@ -104,6 +106,7 @@ impl VersionIndex<'_> {
             self.add_edge(sink, WW, self.write_op(pair[0]), self.write_op(pair[1]));
         }
 
+        // The reads that saw the last known version.
         let mut last = Vec::new();
         let reads = self.reads[self.reads_of(key)].iter();
         for read in reads.filter(|read| read.is_sound) {
@@ -117,6 +120,7 @@ impl VersionIndex<'_> {
             }
         }
 
+        // Appends that no transaction read come after that version, in an unknown order.
         let unread = self.unread_appends(key);
         let wrote = order.last().map(|&it| self.write_op(it));
         self.precede(sink, wrote, &last, &unread);
@@ -128,6 +132,7 @@ impl VersionIndex<'_> {
         sort_by_u64(&mut reads, |read| u64::from(read.version.wrapping_add(1)));
         for same in reads.chunk_by(|one, other| one.version == other.version) {
             let readers: Vec<TxnOp> = same.iter().map(|read| (read.txn, read.place)).collect();
+            // The initial version precedes every write.
             if same[0].version == INITIAL {
                 let writers = self.writers(key, &|write| write.is_final);
                 self.precede(sink, None, &readers, &writers);
@@ -143,6 +148,8 @@ impl VersionIndex<'_> {
             let writers = updating.filter_map(|read| self.final_write(key, read.txn));
             let mut writers: Vec<TxnOp> = writers.map(|write| self.write_op(write)).collect();
             writers.dedup_by_key(|op| op.0);
+            // If exactly one reader of the version also wrote the key, its write is a known
+            // successor.
             if let [writer] = writers[..] {
                 self.add_edge(sink, WW, version, writer);
                 for &reader in &readers {
@@ -154,7 +161,7 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// An edge between two transactions that took effect.
+    /// Adds an edge, if both transactions took effect.
     fn add_edge(&self, sink: &mut EdgeSink, kind: EdgeMask, front: TxnOp, back: TxnOp) {
         if self.took_effect[front.0 as usize] && self.took_effect[back.0 as usize] {
             sink.add(kind, front, back);
@@ -181,6 +188,7 @@ impl VersionIndex<'_> {
             None => {}
         }
 
+        // `both` holds the readers that are also later writers.
         let (mut both, readers): (Vec<TxnOp>, Vec<TxnOp>) =
             read.iter().partition(|op| place_of(op.0).is_some());
         both.dedup_by_key(|op| op.0);
@@ -226,7 +234,7 @@ impl VersionIndex<'_> {
     fn precede_each_other(&self, sink: &mut EdgeSink, both: &[TxnOp], later: &[TxnOp]) {
         let wrote = |txn: u32| later[later.partition_point(|op| op.0 < txn)];
         for is_forward in [true, false] {
-            // Leads to all that were met.
+            // The junction that leads to all transactions visited so far in this direction.
             let mut chain: Option<TxnOp> = None;
             for place in 0..both.len() {
                 let back = both.len() - 1 - place;

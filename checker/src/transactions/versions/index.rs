@@ -1,8 +1,8 @@
 //! Sorts writes and reads by key, and finds reads that contradict their own transaction.
 //!
-//! A read is indexed with the part that it saw of other transactions. For example, a transaction
-//! appends 3 to a list and then reads it. If it reads `[1, 2, 3]`, it saw `[1, 2]` of others. If it
-//! reads `[1, 2]`, it missed its own append, which is an `internal` anomaly.
+//! The index records the part of each read that came from other transactions. For example, a
+//! transaction appends 3 to a list and then reads it. If it reads `[1, 2, 3]`, it saw `[1, 2]` from
+//! others. If it reads `[1, 2]`, it missed its own append, which is an `internal` anomaly.
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
@@ -129,6 +129,7 @@ impl<'a> VersionIndex<'a> {
             }
         }
 
+        // Only at the end is it known which of the keys the transaction also wrote.
         for read in &mut reads[begin..] {
             read.updates = !own[&read.key].written.is_empty();
         }
@@ -179,7 +180,8 @@ impl<'a> VersionIndex<'a> {
         self.is_same_read(&reads[first], &read)
     }
 
-    /// Returns true if two reads saw the same of other transactions, at the same key.
+    /// Returns true if two reads are of the same key, and saw the same writes of other
+    /// transactions.
     fn is_same_read(&self, one: &KeyRead, other: &KeyRead) -> bool {
         if one.key != other.key {
             false
@@ -190,8 +192,8 @@ impl<'a> VersionIndex<'a> {
         }
     }
 
-    /// A read contradicts what its own transaction did before, which may have written the
-    /// key, or only read it.
+    /// Reports a read that contradicts its own transaction's earlier operations on the key.
+    /// `has_written` is true if those include a write.
     fn report_internal(&mut self, txn: u32, place: u32, has_written: bool) {
         let all = self.all;
         self.findings.add(Anomaly::Internal, &[txn], &|| {
@@ -213,7 +215,7 @@ impl<'a> VersionIndex<'a> {
 enum ReadView {
     /// This many elements of a list, or the one value of a register.
     Others { length: usize },
-    /// Nothing: it returned the transaction's own last write to a register.
+    /// No part: the read returned the transaction's own last write to a register.
     OwnWrite,
     /// The result contradicts the transaction's own writes.
     Contradiction,
@@ -222,7 +224,7 @@ enum ReadView {
 /// The operations of one transaction on a key so far.
 #[derive(Default)]
 struct KeyUse {
-    /// The position of its first indexed read.
+    /// The position of the transaction's first indexed read of the key.
     read: Option<usize>,
     written: SmallVec<[Atom; 2]>,
 }

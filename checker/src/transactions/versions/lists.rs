@@ -37,6 +37,7 @@ impl VersionIndex<'_> {
         Ok(())
     }
 
+    /// Maps each element of a list to its append. Fails if a value is appended twice.
     fn appends_by_value(&self, key: u32) -> Result<ByValue, DuplicateAppend> {
         let range = self.writes_of(key);
         let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
@@ -57,8 +58,9 @@ impl VersionIndex<'_> {
         for at in self.reads_of(longest.key) {
             let read = self.reads[at];
             let seen = self.list_seen(&read);
-            // Most are the beginning of the same list in memory.
+            // Most reads share their memory with the longest one, so they need no comparison.
             if seen.as_ptr() != all_seen.as_ptr() && !all_seen.starts_with(seen) {
+                // The fork may contain anomalies of its own.
                 self.order_shown(&read, by_value);
                 self.report_fork(&read, longest);
             }
@@ -81,7 +83,7 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// A write of the reader's own that it saw before it was made.
+    /// Returns an append of the reader's own transaction that the read saw before it was made.
     fn own_write_seen(&self, read: &KeyRead) -> Option<u32> {
         let range = self.writes_of(read.key);
         let writes = &self.writes[range.clone()];
@@ -142,6 +144,7 @@ impl VersionIndex<'_> {
         order
     }
 
+    /// Reports two reads of a list of which neither is a prefix of the other.
     fn report_fork(&mut self, one: &KeyRead, other: &KeyRead) {
         self.is_broken = true;
         let all = self.all;

@@ -12,6 +12,7 @@ use tribunal_histories::transactions::atoms::Atom;
 
 use super::{AmbiguousRead, ByValue, INITIAL, KeyRead, KeyWrite, UNREAD, VersionIndex};
 
+/// The version that a read returned, or the candidates for it.
 enum ReadVersion {
     Known(u32),
     Ambiguous(AmbiguousRead),
@@ -51,6 +52,7 @@ impl VersionIndex<'_> {
 
     /// Reports the anomalies of a read whose version is known, and returns true if it is sound.
     fn check_version(&mut self, read: &KeyRead, value: Atom) -> bool {
+        // `INITIAL` also stands for a value that no transaction wrote.
         if read.version == INITIAL {
             let is_initial = value == self.all.initial;
             if !is_initial {
@@ -71,8 +73,8 @@ impl VersionIndex<'_> {
         self.check_read(read, mine)
     }
 
-    /// The versions that a read of `value` may have returned. If no write of the value was visible
-    /// to it, the result is the last of them, so that the caller can name the anomaly.
+    /// Returns the versions that a read of `value` may have returned. If no write of the value was
+    /// visible to the read, returns the last such write, so that the caller can name the anomaly.
     fn versions_of(&self, read: &KeyRead, value: Atom, by_value: &ByValue) -> ReadVersion {
         let last = by_value.get(&value).copied();
         let write = |number: u32| self.writes[number as usize];

@@ -1,4 +1,5 @@
-//! The reads and the last writes of each transaction, side by side in memory.
+//! Groups reads and last writes by transaction, so that the check of visibility finds those of one
+//! transaction next to each other in memory.
 
 use std::ops::Range;
 
@@ -20,13 +21,13 @@ impl<T> ByTxn<T> {
         ByTxn { begins, items }
     }
 
-    /// The places of a transaction's items.
+    /// Returns the positions of a transaction's items.
     pub(super) fn of(&self, txn: u32) -> Range<usize> {
         self.begins[txn as usize] as usize..self.begins[txn as usize + 1] as usize
     }
 }
 
-/// The sound reads of the transactions in the scope.
+/// Groups the sound reads of the transactions in the scope.
 pub(super) fn reads(versions: &VersionIndex<'_>, in_scope: &[bool]) -> ByTxn<KeyRead> {
     let reads = versions.reads.iter();
     let reads = reads.filter(|read| read.is_sound && in_scope[read.txn as usize]);

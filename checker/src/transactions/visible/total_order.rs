@@ -9,28 +9,30 @@ use tribunal_histories::transactions::Transactions;
 use super::{INITIAL, KeyRead, VersionIndex};
 use crate::transactions::graph::{BareGraph, EdgeMask, NOWHERE, positions, toposort};
 
-/// A line of transactions.
+/// A guess of the total order of the transactions.
 #[derive(Default)]
 pub(super) struct TotalOrder {
     /// The vertices of the graph, in their order.
     pub(super) vertices: Vec<u32>,
-    /// The place of each.
+    /// By vertex, its position in the order.
     places: Vec<u32>,
-    /// The last writes of transactions that took effect, key by key: the place of each, and its
-    /// number. What is none stands behind the others of its key.
+    /// All writes, key by key, as `(position in the order, number)`. Only the last write of a
+    /// transaction that took effect has a position; the others have `NOWHERE`, and sort last.
     writes: Vec<(u32, u32)>,
-    /// By key, the first place of who appended what nobody read.
+    /// By key, the first position of a transaction with an append that no transaction read.
     unread: Vec<u32>,
 }
 
 impl TotalOrder {
-    /// A line that agrees with edges of these kinds, unless they make a cycle.
+    /// Guesses an order that agrees with the edges of the kinds `along`; `None` if they have a
+    /// cycle.
     pub(super) fn new(
         versions: &VersionIndex<'_>,
         graphs: [&BareGraph; 2],
         along: EdgeMask,
     ) -> Option<Self> {
         let order = toposort(&recorded_order(versions.all), &graphs, along);
+        // The sort leaves out the vertices of a cycle.
         if order.len() < graphs[0].vertices() as usize {
             return None;
         }
@@ -67,7 +69,8 @@ impl TotalOrder {
         self.places[txn as usize]
     }
 
-    /// The writes of a register between what a transaction read and itself, each after its place.
+    /// Returns the writes of a register that lie between the version that was read and the reader,
+    /// as `(position, number)`.
     pub(super) fn between(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> &[(u32, u32)] {
         let mut writes = &self.writes[versions.writes_of(read.key)];
         if read.version != INITIAL {
@@ -75,7 +78,7 @@ impl TotalOrder {
             writes = &writes[writes.partition_point(|&(place, _)| place <= seen)..];
         }
         let mine = self.place(read.txn);
-        // Mostly there are none.
+        // Usually no write lies between them, so test the first before searching.
         match writes.first() {
             Some(&(place, _)) if place < mine => {
                 &writes[..writes.partition_point(|&(place, _)| place < mine)]
@@ -84,7 +87,7 @@ impl TotalOrder {
         }
     }
 
-    /// The first place of a transaction whose write a read may have missed.
+    /// Returns the first position of a transaction whose write a read may have missed.
     pub(super) fn first_missed(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> Option<u32> {
         if !versions.all.is_list(read.key) {
             let between = self.between(versions, read);
@@ -97,12 +100,13 @@ impl TotalOrder {
     }
 }
 
-/// Transactions as they were told; where that is one session after the other, the first of each,
-/// then the second of each.
+/// Returns the transactions in the order of the history. If the history lists one session after
+/// another, interleaves them: the first transaction of each, then the second of each, and so on.
 fn recorded_order(all: &Transactions) -> Vec<u32> {
     let mut txns: Vec<u32> = (0..all.txns.len() as u32).collect();
     let turns = all.txns.windows(2);
     let turns = turns.filter(|pair| pair[0].process != pair[1].process);
+    // Few changes of session suggest that the history is grouped by session, not by time.
     if turns.count() < txns.len() / 4 {
         let mut count = vec![0_u32; all.clients.len()];
         let nth = all.txns.iter().map(|txn| {

@@ -3,8 +3,10 @@
 //! For example, the first account has lost 7 to the second, and transfers of 3, 4 and 7 between
 //! them are open. The search finds two sets: the transfer of 7, and those of 3 and 4.
 //!
-//! It decides for one kind of transfer after another how many to take. It goes on only while the
-//! remaining kinds can still make up the difference in every account.
+//! The bank's search for an order (`order`) uses this to get from one read to the next. Transfers
+//! with the same accounts and amount are of one *kind*. This search decides for one kind after
+//! another how many to take. It goes on only while the remaining kinds can still make up the
+//! difference in every account.
 
 use super::{BankEvents, BankState, Effort, Money, Transfer};
 use crate::heap_size;
@@ -14,9 +16,9 @@ use crate::linearizability::limiter::MayRun;
 /// The transfers that a move may use.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Outcomes {
-    /// Only those that succeeded.
+    /// Only transfers that succeeded.
     Known,
-    /// Also those of unknown outcome.
+    /// Also transfers of unknown outcome.
     Any,
 }
 
@@ -24,9 +26,9 @@ pub(super) enum Outcomes {
 #[derive(Clone, Copy)]
 pub(super) struct Supply {
     pub(super) kind: usize,
-    /// The number of those that succeed.
+    /// The number of these transfers that succeed.
     pub(super) open: usize,
-    /// The number of those of unknown outcome.
+    /// The number of these transfers whose outcome is unknown.
     unknown: usize,
 }
 
@@ -42,7 +44,8 @@ pub(super) struct Available {
 }
 
 impl Available {
-    /// The transfers that can be placed in a state, except for those of the kind `excluded`.
+    /// Collects the transfers that can be placed in a state, except for those of the kind
+    /// `excluded`.
     pub(super) fn new(
         bank: &BankEvents<'_>,
         state: &BankState,
@@ -62,6 +65,7 @@ impl Available {
         if outcomes == Outcomes::Any {
             let now = bank.events[state.at as usize].at;
             for (kind, invocations) in bank.unknown.iter().enumerate() {
+                // A transfer of unknown outcome is available from its invocation until it is used.
                 let begun = invocations.partition_point(|&invoked| invoked < now);
                 let left = begun - used.count(state.used, kind as u32) as usize;
                 if left > 0 && Some(kind) != excluded {
@@ -102,6 +106,7 @@ pub(super) fn difference(found: &[Money], held: &[Money]) -> Vec<Money> {
     pairs.map(|(found, held)| found - held).collect()
 }
 
+/// The range by which an account's balance can still change.
 #[derive(Clone, Copy, Default)]
 struct ChangeBounds {
     least: Money,
@@ -113,19 +118,21 @@ struct ChangeBounds {
 pub(super) struct SubsetSearch<'a> {
     kinds: &'a [Transfer],
     supply: &'a [Supply],
-    /// With an effort, each set has a transfer of unknown outcome. Without one, none has.
+    /// The limits of the search. With an effort, each set must have a transfer of unknown outcome.
+    /// Without one, no set has any.
     effort: Option<Effort>,
     /// By account, the change that is still missing.
     wanted: Vec<Money>,
-    /// The number of accounts for which this is not 0.
+    /// The number of accounts whose entry in `wanted` is not 0.
     wrong: usize,
     /// By account, the changes that the undecided kinds can make.
     bounds: Vec<ChangeBounds>,
+    /// The kinds of the transfers in the current set.
     taken: Vec<usize>,
     /// The number of transfers of unknown outcome in `taken`.
     unknown: usize,
     pub(super) found: Vec<Vec<usize>>,
-    /// The bytes that these sets have on the heap.
+    /// The bytes that the sets in `found` have on the heap.
     heap: usize,
     pub(super) steps: u32,
     /// True if a limit of the effort may have left sets out.
@@ -148,6 +155,7 @@ impl<'a> SubsetSearch<'a> {
         }
     }
 
+    /// Collects in `found` the sets of transfers that change the balances by `wanted`.
     pub(super) fn find(&mut self, wanted: Vec<Money>, may_run: &mut MayRun<'_>) {
         self.bounds = vec![ChangeBounds::default(); wanted.len()];
         for &supply in self.supply {
@@ -166,7 +174,7 @@ impl<'a> SubsetSearch<'a> {
         heap_size::list(&self.found) + self.heap
     }
 
-    /// Decides how many to take of the kind at this position, and of all later ones.
+    /// Decides how many transfers to take of the kind at position `place`, and of all later kinds.
     fn search_from(&mut self, place: usize, may_run: &mut MayRun<'_>) {
         self.steps += 1;
         self.is_ended |= self.steps.is_multiple_of(1 << 12) && !may_run(self.bytes());
@@ -196,6 +204,7 @@ impl<'a> SubsetSearch<'a> {
         let Supply { kind, open, .. } = supply;
         let transfer @ Transfer { from, to, amount } = self.kinds[kind];
         let all = supply.count() as Money * amount;
+        // This kind is being decided, so it no longer counts towards the bounds.
         self.widen_bounds(transfer, -all);
 
         let (taken, unknown) = (self.taken.len(), self.unknown);
@@ -205,6 +214,7 @@ impl<'a> SubsetSearch<'a> {
                 self.add_wanted(to, -amount);
                 self.taken.push(kind);
             }
+            // Successful transfers are used first, and then those of unknown outcome.
             self.unknown = unknown + count.saturating_sub(open);
             if self.effort.is_some_and(|it| self.unknown > it.unknown) {
                 self.is_cut = true;
