@@ -52,7 +52,7 @@ pub enum Delivery {
 }
 
 impl Delivery {
-    /// Its name on the command line.
+    /// Returns the name of the promise on the command line.
     pub const fn name(self) -> &'static str {
         match self {
             Delivery::AtLeastOnce => "at-least-once",
@@ -60,7 +60,7 @@ impl Delivery {
         }
     }
 
-    /// The promise with this name.
+    /// Returns the promise with this name.
     pub fn named(name: &str) -> Option<Delivery> {
         [Delivery::AtLeastOnce, Delivery::ExactlyOnce]
             .into_iter()
@@ -94,7 +94,7 @@ pub fn check(history: &History) -> Result<Report, HistoryError> {
     check_delivery(history, Delivery::ExactlyOnce)
 }
 
-/// Like [`check`], for either promise.
+/// Like [`check`], for either at-least-once or exactly-once delivery.
 ///
 /// # Errors
 ///
@@ -124,9 +124,11 @@ pub fn check_delivery(history: &History, delivery: Delivery) -> Result<Report, H
     })
 }
 
-/// Judges the complete queues. Violations come first, so that a doubt cannot hide one.
+/// Checks the queues once all operations are added. Looks for violations in every queue first, so
+/// that an unknown verdict cannot hide one.
 fn judge(queues: &FxHashMap<&Value, QueueOps<'_>>) -> Verdict<Witness> {
     let mut queues = Vec::from_iter(queues);
+    // Sort, so that the witness does not depend on the order of the hash map.
     queues.sort_unstable_by_key(|(key, _)| *key);
 
     for (key, queue) in &queues {
@@ -163,7 +165,7 @@ struct QueueOps<'a> {
 }
 
 impl<'a> QueueOps<'a> {
-    /// The error says what was expected.
+    /// Records an operation. If it is malformed, the error says what was expected.
     fn add(&mut self, op: &'a Operation) -> Result<(), String> {
         match (&*op.f, &op.outcome) {
             (ENQUEUE, _) => {
@@ -191,10 +193,11 @@ impl<'a> QueueOps<'a> {
         Ok(())
     }
 
+    /// Records that `op` delivered `element`, and notes a repeat.
     fn deliver(&mut self, element: &'a Value, op: &'a Operation) {
         if let Some(before) = self.deliveries.insert(element, op) {
             self.repeats += 1;
-            // Only the earliest one can have come before its enqueue.
+            // Keep the earliest delivery: if any delivery came before the enqueue, that one did.
             if before.completed < op.completed {
                 self.deliveries.insert(element, before);
             }
@@ -205,6 +208,7 @@ impl<'a> QueueOps<'a> {
         }
     }
 
+    /// Records that `op` found or left the queue empty.
     fn mark_empty(&mut self, op: &'a Operation) {
         if self
             .found_empty
@@ -214,7 +218,7 @@ impl<'a> QueueOps<'a> {
         }
     }
 
-    /// Unexpected: an element was delivered that no enqueue can have added by then.
+    /// Finds an unexpected element: one that was delivered before any enqueue can have added it.
     fn find_unexpected(&self) -> Option<Breach<'a>> {
         let mut deliveries = Vec::from_iter(&self.deliveries);
         deliveries.sort_unstable_by_key(|(_, delivery)| delivery.invoked);
@@ -248,12 +252,14 @@ impl<'a> QueueOps<'a> {
         enqueues
     }
 
+    /// Returns true if an operation that began after `enqueue` completed found the queue empty.
     fn was_empty_after(&self, enqueue: &Operation) -> bool {
         self.found_empty
             .is_some_and(|empty| enqueue.completed < Some(empty.invoked))
     }
 
-    /// Lost: more elements are gone than operations of unknown outcome can have taken.
+    /// Finds lost elements: more elements are gone than operations of unknown outcome can have
+    /// taken.
     fn find_lost(&self, undelivered: &[&'a Operation]) -> Option<Breach<'a>> {
         let mut gone = undelivered.to_vec();
         gone.retain(|enqueue| self.was_empty_after(enqueue));
@@ -293,7 +299,7 @@ impl<'a> QueueOps<'a> {
 pub(crate) mod tests {
     use super::*;
 
-    /// A history of one key, an operation a line: `f argument type answer`.
+    /// Parses a history of one key, with one operation per line: `f argument type answer`.
     pub(crate) fn read(text: &str) -> History {
         let mut lines =
             vec![r#"{"format":"tribunal-history","version":1,"workload":"x"}"#.to_owned()];

@@ -41,6 +41,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
             }
         };
 
+        // Keep the first duplicate, but go on to validate and count the rest.
         if let Some(before) = given.insert((key, id), operation.invoked)
             && verdict == Verdict::Valid
         {

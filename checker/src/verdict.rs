@@ -22,7 +22,7 @@ pub enum Verdict<W> {
 }
 
 impl<W> Verdict<W> {
-    /// An unknown verdict that more time or memory would not change.
+    /// Creates an unknown verdict that more time or memory would not change.
     pub(crate) fn unknown(reason: impl Into<String>) -> Self {
         Verdict::Unknown(Limit {
             reason: reason.into(),
@@ -82,7 +82,7 @@ pub fn brief(value: &Value) -> String {
         other => escape::brief(other),
     };
 
-    // A long list is cut at its front, perhaps in the middle of an element. Leave that one out.
+    // A long list is cut at its front, perhaps in the middle of an element. Leave that element out.
     match (value, text.split_once(',')) {
         (Value::List(_), Some((first, rest))) if first.starts_with("..") => format!("[…,{rest}"),
         _ => text,
@@ -124,7 +124,7 @@ pub(crate) struct Breach<'a> {
     pub(crate) property: &'static str,
     /// The violation in one sentence.
     pub(crate) why: String,
-    /// The operations that prove it.
+    /// The operations that prove the violation.
     ops: Vec<&'a Operation>,
 }
 
@@ -187,7 +187,7 @@ impl fmt::Display for Witness {
     }
 }
 
-/// The operations of a witness, by the events that began them.
+/// Formats the indices at which the operations of a witness began.
 pub(crate) fn began_at(operations: &[u64]) -> String {
     let indices: Vec<String> = operations.iter().map(u64::to_string).collect();
     format!("(operations that began at index {})", indices.join(", "))
@@ -196,7 +196,7 @@ pub(crate) fn began_at(operations: &[u64]) -> String {
 /// The number of values that a sentence lists.
 pub(crate) const LISTED_MAX: usize = 8;
 
-/// The first of some values, and how many more there are.
+/// Formats the first `LISTED_MAX` values, and the number of the others.
 pub(crate) fn list_values<'a>(values: impl ExactSizeIterator<Item = &'a Value>) -> String {
     let more = match values.len().saturating_sub(LISTED_MAX) {
         0 => String::new(),
@@ -227,7 +227,8 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// The limit at which `budget` has stopped a check, before any operation was found valid.
+    /// Returns the limit at which `budget` has stopped a check, before any operation was found
+    /// valid.
     pub(crate) fn reached(budget: &Budget<'_>) -> Limit {
         Limit::from_budget(budget, "a limit was met")
     }

@@ -27,8 +27,9 @@
 //!   revision on.
 //! - **Unexpected**, **duplicate**: a change is at more revisions than clients made it.
 //!
-//! A watch may be behind, so an answer may end anywhere. The verdict is unknown if no watch returned the
-//! last acknowledged change of a key, and none found it compacted, or if no watch returned anything.
+//! A watch may lag behind, so its response may end anywhere. The verdict is unknown if no watch
+//! returned the last acknowledged change of a key and none found it compacted, or if no watch
+//! returned anything.
 //!
 //! Source: etcd.io/docs/v3.5/learning/api_guarantees, "Revision" and "Watch APIs".
 
@@ -58,7 +59,7 @@ struct Change<'a> {
     value: &'a Value,
 }
 
-/// A change with its revision, and the operation whose answer says so.
+/// A change with its revision, and the operation whose response reported both.
 #[derive(Clone, Copy)]
 struct Sighting<'a> {
     revision: i64,
@@ -72,7 +73,7 @@ struct Watch<'a> {
     events: Vec<Sighting<'a>>,
 }
 
-/// All that the operations of a history say.
+/// The changes and the watches that a history records.
 #[derive(Default)]
 struct Facts<'a> {
     acknowledged: Vec<Sighting<'a>>,
@@ -107,7 +108,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
 }
 
 impl<'a> Facts<'a> {
-    /// The error says what was expected.
+    /// Records an operation. If it is malformed, the error says what was expected.
     fn add(&mut self, operation: &'a Operation) -> Result<(), &'static str> {
         let key = operation.key.as_ref().unwrap_or(&Value::Null);
         match &*operation.f {
@@ -130,6 +131,7 @@ impl<'a> Facts<'a> {
         let change = Change { key, value };
         match by.outcome {
             Outcome::Fail => return Ok(()),
+            // The key did not exist, so nothing changed.
             Outcome::Ok(Value::Null) if by.f == ERASE => return Ok(()),
             Outcome::Ok(Value::Int(revision)) => self.acknowledged.push(Sighting {
                 revision,
@@ -143,7 +145,7 @@ impl<'a> Facts<'a> {
         Ok(())
     }
 
-    /// `None` if it is malformed.
+    /// Records a watch. Returns `None` if it is malformed.
     fn add_watch(&mut self, by: &'a Operation, key: &'a Value) -> Option<()> {
         let Value::Int(from) = by.argument else {
             return None;
@@ -226,7 +228,7 @@ impl<'a> Facts<'a> {
         Ok(())
     }
 
-    /// The first sighting of each revision, if all others agree with it.
+    /// Returns the first sighting of each revision, or a witness if two sightings disagree.
     fn changes_by_revision(&self) -> Result<BTreeMap<i64, Sighting<'a>>, Witness> {
         let mut changes = BTreeMap::new();
         for seen in self.sightings() {
@@ -249,7 +251,7 @@ impl<'a> Facts<'a> {
 
     /// Checks that an operation can have made each change.
     fn check_origins(&self, changes: &BTreeMap<i64, Sighting<'a>>) -> Result<(), Witness> {
-        // Only an event can be one too many, so the acknowledgements are counted first.
+        // Count the acknowledgements first, so that any surplus is blamed on a watch's event.
         let mut in_turn: Vec<&Sighting<'_>> = changes.values().collect();
         in_turn.sort_by_key(|seen| seen.by.f == WATCH);
 
@@ -282,10 +284,12 @@ impl<'a> Facts<'a> {
         last
     }
 
-    /// Only a later event proves that one was missed, and the last change may have none.
+    /// Returns an unknown verdict if no watch returned the last change of some key. Only a later
+    /// event proves that a change was missed, and the last change may have none.
     fn judge_last_changes(&self) -> Verdict<Witness> {
         let mut unseen = self.last_changes();
-        // A store that calls everything compacted has shown nothing.
+        // A compacted change is excused, but not if no watch returned any event: a store that calls
+        // everything compacted has shown nothing.
         if self.events().next().is_some() {
             unseen.retain(|key, last| Some(&last.revision) >= self.oldest.get(key));
         }
@@ -332,7 +336,8 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    /// The events must be in order, and among the changes.
+    /// Checks that the watch skipped no known change of its key. Its events must be in order, and
+    /// must be among `changes`.
     fn check_gaps(
         &self,
         changes: &BTreeMap<(&'a Value, i64), &Sighting<'a>>,
@@ -377,7 +382,7 @@ mod tests {
     use super::*;
     use crate::total_queue::tests::{read, said};
 
-    /// Judges these operations after three changes, at the revisions 2, 5 and 6.
+    /// Checks these operations after three changes, at the revisions 2, 5 and 6.
     fn judged(more: &str) -> String {
         let changes = "store 7 ok 2\nerase null ok 5\nerase null ok null\nstore 8 ok 6\n";
         said(&check(&read(&format!("{changes}{more}"))).unwrap().verdict)

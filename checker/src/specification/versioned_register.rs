@@ -59,7 +59,7 @@ pub enum VersionedCall {
     },
 }
 
-/// The answer of a versioned register.
+/// The response of a versioned register.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum VersionedReturn {
     /// A write or a cas took effect.
@@ -85,7 +85,7 @@ impl VersionedValue {
 }
 
 impl VersionedCall {
-    /// The new state, if the call writes.
+    /// Returns the new state, or `None` if the call is a read or its condition does not hold.
     fn apply(&self, state: &VersionedValue) -> Option<VersionedValue> {
         let (holds, value) = match self {
             VersionedCall::Read => return None,
@@ -116,6 +116,7 @@ impl Specification for VersionedRegister {
         use VersionedReturn::{At, Done, Mismatch, Seen};
         let written = call.apply(state);
         match (call, returned) {
+            // The outcome is unknown, so any response is possible.
             (_, None) => Some(written.unwrap_or_else(|| state.clone())),
             (Read, Some(Seen { version, value })) => {
                 let same = version.is_none_or(|version| version == state.version);
@@ -126,6 +127,7 @@ impl Specification for VersionedRegister {
             (CasVersion { .. } | CasValue { .. }, Some(Mismatch)) => {
                 written.is_none().then(|| state.clone())
             }
+            // The response does not belong to this kind of call.
             (Read | Write(_), Some(Mismatch))
             | (Write(_) | CasVersion { .. } | CasValue { .. }, Some(Seen { .. })) => None,
         }
@@ -150,6 +152,7 @@ impl Specification for VersionedRegister {
                 Effect::Observe(None)
             }
             (_, None) | (Write(_), Some(Done)) => Effect::Total,
+            // The new version and the old value identify the state before the cas exactly.
             (CasValue { from, to }, Some(At(version @ 1..))) => Effect::change(
                 VersionedValue::new(version - 1, from),
                 VersionedValue::new(*version, to),
@@ -222,6 +225,7 @@ impl Recorded for VersionedRegister {
     }
 
     fn returned_or_unknown(&self, call: &VersionedCall, value: &Value) -> Parsed<VersionedReturn> {
+        // The response may be `[version, value]` or a bare value.
         let seen = match value {
             Value::List(pair) if pair.len() == 2 => &pair[1],
             _ => value,
@@ -239,8 +243,9 @@ impl Recorded for VersionedRegister {
 }
 
 impl VersionedRegister {
-    /// Parses the answer of a read.
+    /// Parses the response of a read.
     fn parse_read(&self, value: &Value) -> Result<VersionedReturn, String> {
+        // Null means that the register was never written.
         if *value == Value::Null {
             let VersionedValue { version, value } = self.initial.clone();
             let version = Some(version);
@@ -258,7 +263,8 @@ impl VersionedRegister {
     }
 }
 
-/// Parses the answer of a call that writes. It may repeat `asked`, alone or after a version.
+/// Parses the response of a call that writes. The response may repeat the argument `asked`, by
+/// itself or after a version. `expects` is the version that a cas expected, if any.
 fn parse_write(
     value: &Value,
     asked: &Value,
@@ -270,6 +276,7 @@ fn parse_write(
         _ if value == asked && expects.is_none() => VersionedReturn::Done,
         Value::List(pair) if pair.len() == 2 && pair[1] == *asked => match &pair[0] {
             Value::Null => VersionedReturn::Done,
+            // The response only repeats the argument, so this is not the new version.
             found if expects == Some(natural(found, version)?) => VersionedReturn::Done,
             found => VersionedReturn::At(natural(found, version)?),
         },
