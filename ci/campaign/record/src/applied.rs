@@ -1,4 +1,6 @@
-//! How many entries the nodes of a service have applied since the last `applied` line of each.
+//! Tracks how far each node of a service lags, from the `applied` lines in the nodes' logs. A
+//! node's *gap* is the number of new entries that any node has applied since that node's last such
+//! line.
 //!
 //! Indexes are not compared: they may be any text, and a snapshot skips some.
 
@@ -6,24 +8,25 @@ use std::collections::BTreeMap;
 
 use tribunal_nemesis::Node;
 
-/// A follower learns of a few entries with each heartbeat, so a smaller gap says nothing.
+/// The smallest gap that means anything. A follower learns of a few entries with each heartbeat.
 pub const GAP_MIN: u64 = 20;
 
+/// Counts the `applied` lines of one service's nodes.
 #[derive(Default)]
 pub struct AppliedLines {
     /// The number of different entries.
     entries: u64,
-    /// The lines about an entry that another node had applied first.
+    /// The number of lines about an entry that another node had applied first.
     copies: u64,
-    /// The number of entries at the last line of each node.
+    /// For each node, the value of `entries` at its last line.
     last_lines: BTreeMap<Node, u64>,
-    /// The latest entry of each node, by its place among all.
+    /// For each node, the position of its latest entry among all entries.
     positions: BTreeMap<Node, u64>,
 }
 
 impl AppliedLines {
-    /// `first` is the node that has applied this entry before, if any, with the entry's place. Returns
-    /// that place.
+    /// Records a line of `node`, and returns the position of its entry. `first` is the node that
+    /// applied this entry first, with the entry's position, or `None` for a new entry.
     pub fn add(&mut self, node: Node, first: Option<(Node, u64)>) -> u64 {
         match first {
             None => self.entries += 1,
@@ -36,14 +39,16 @@ impl AppliedLines {
         place
     }
 
-    /// The place of a node's latest entry, and the number of all. `None` if only leaders log theirs.
+    /// Returns the position of a node's latest entry, and the number of all entries. `None` if only
+    /// leaders log their entries.
     pub fn progress_of(&self, node: Node) -> Option<(u64, u64)> {
         let position = self.positions.get(&node).copied().unwrap_or(0);
         (self.copies >= GAP_MIN).then_some((position, self.entries))
     }
 
-    /// `None` if only leaders log their entries.
+    /// Returns the gap of a node, or `None` if only leaders log their entries.
     pub fn gap_of(&self, node: Node) -> Option<u64> {
+        // With so few copies, followers do not seem to log the entries that they apply.
         if self.copies < GAP_MIN {
             return None;
         }

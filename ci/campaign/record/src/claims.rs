@@ -1,8 +1,10 @@
-//! What nodes have said about their protocol, and the first contradiction of each kind.
+//! Collects the *claims* that nodes make in their logs and in responses to probes, such as "I lead
+//! term 3". Keeps the first contradiction of each kind.
 //!
-//! Each invariant says that something has only one value: a term one leader (Raft paper, §5.2), a
-//! node's term one vote (§5.2), an index one command (§5.4.3), and a transaction one decision. Built-in
-//! nodes also report their terms, which never fall below a promise (figure 2; PMS §2.5).
+//! Each invariant says that a *subject* has only one value. A term has one leader (Raft paper,
+//! §5.2), a node has one vote per term (§5.2), an index has one command (§5.4.3), and a transaction
+//! has one decision. Built-in nodes also report their terms, which must never fall below a promised
+//! term (figure 2; PMS §2.5).
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -15,21 +17,25 @@ use tribunal_runtime::claims::TermLine;
 
 use super::applied::AppliedLines;
 
-/// This bounds the memory at a few hundred bytes each. Later subjects are counted, and not checked.
+/// The most subjects that are kept, at a few hundred bytes each. Later subjects are counted, but
+/// not checked.
 pub const SUBJECTS_MAX: usize = 1_000_000;
 
-/// Minutes of a usual load, and far more than any node lags behind.
+/// The number of subjects that stay when older ones are dropped. They cover minutes of a usual
+/// load, and far more than any node lags behind.
 const RECENT_SUBJECTS: usize = 50_000;
 
-/// Values are compared whole, and shown by so many characters.
+/// The number of characters of a value or a line that a report shows. Values are compared whole.
 const TEXT_LENGTH_MAX: usize = 240;
 
-/// Longer values are kept whole up to this sum, so that a report can show where two of them differ.
+/// The memory for values that are longer than a report shows. Until it is used up they are kept
+/// whole, so that a report can show where two of them differ.
 const LONG_VALUE_BYTES_MAX: usize = 128 << 20;
 
-/// The characters that are shown before a late difference.
+/// The number of characters that are shown before a difference that lies late in two values.
 const CONTEXT_LENGTH: usize = 60;
 
+/// The claims of all nodes in a run, and the contradictions among them.
 #[derive(Default)]
 pub struct Claims {
     /// The number of lines that each pattern has matched.
@@ -37,25 +43,27 @@ pub struct Claims {
     pub contradictions: BTreeMap<ClaimKind, Contradiction>,
     /// The number of claims beyond [`SUBJECTS_MAX`].
     pub unchecked: u64,
-    /// Whether old subjects make room for new ones instead. Nobody has asked for the check then, so it
-    /// must not leave a long run unknown.
+    /// True if old subjects are dropped to make room for new ones. The user has not asked for the
+    /// check in that case, so it must not make the verdict of a long run unknown.
     pub keeps_only_recent: bool,
-    /// The first claim about each subject, with the hash of its value, and the place of an applied entry.
+    /// For each subject: the hash of its first value, the first claim, and the position of the
+    /// entry if the claim is about an applied entry.
     first: HashMap<Subject, (u64, Claim, u64)>,
     /// The highest term that each node has promised.
     promises: BTreeMap<Node, (u64, Claim)>,
-    /// The first promise that was forgotten, and the lower term after it.
+    /// The first promise that a node forgot, and the node's later claim of a lower term.
     pub forgotten_promise: Option<[Claim; 2]>,
-    /// Whether lines may be from before a node got an empty disk.
+    /// True if the lines being read may be from before a node got an empty disk.
     pub are_lines_old: bool,
     has_forgotten_votes: bool,
     long_value_bytes: usize,
-    /// By service. A node need not have every shard, so their entries are left out.
+    /// The applied entries of each service. Entries of shards are left out, since a node need not
+    /// have every shard.
     applied: BTreeMap<Option<String>, AppliedLines>,
     hasher: RandomState,
 }
 
-/// The thing that may have only one value.
+/// Something that may have only one value, such as the leader of a term.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Subject {
     pub kind: ClaimKind,
@@ -63,7 +71,8 @@ pub struct Subject {
     pub name: String,
     pub shard: Option<String>,
     pub voter: Option<Voter>,
-    /// `None` for a transaction, on which all services must agree.
+    /// The service that the subject belongs to. `None` for a transaction, on which all services
+    /// must agree.
     service: Option<String>,
 }
 
@@ -71,7 +80,7 @@ pub struct Subject {
 pub enum Voter {
     /// The node that has written the line.
     Writer(Node),
-    /// In the words of the candidate's line.
+    /// A voter as the candidate's log line names it.
     Named(String),
 }
 
@@ -79,19 +88,19 @@ pub enum Voter {
 pub struct Claim {
     pub node: Node,
     pub at: Instant,
-    /// Empty for a leader.
+    /// The claimed value. Empty for a claim to lead, whose value is the node itself.
     pub value: String,
-    /// `None` if it is the answer to a probe.
+    /// The log line, or `None` if the claim is a response to a probe.
     pub line: Option<String>,
 }
 
 pub struct Contradiction {
     pub subject: Subject,
-    /// In the order of time.
+    /// The two conflicting claims, the earlier one first.
     pub claims: [Claim; 2],
 }
 
-/// A line or an answer that a pattern has matched.
+/// A log line or a probe's response that a pattern has matched.
 pub struct Statement<'a> {
     pub kind: ClaimKind,
     pub pattern: &'a str,
@@ -103,7 +112,8 @@ pub struct Statement<'a> {
 }
 
 impl Statement<'_> {
-    /// `None` if a group took no part in the match, or the statement proves nothing.
+    /// Returns the subject and its claimed value. `None` if a needed group took no part in the
+    /// match, or if the statement proves nothing.
     fn subject_and_value(&self) -> Option<(Subject, &str)> {
         let group = |name| self.groups.get(name).copied();
         let value = self.kind.value().map_or(Some(""), group)?;
@@ -136,6 +146,7 @@ impl Claims {
         self.matches.entry((kind, pattern.to_owned())).or_default();
     }
 
+    /// Records a statement, and compares it with the first claim about the same subject.
     pub fn add(&mut self, statement: &Statement<'_>) {
         let Some((subject, value)) = statement.subject_and_value() else {
             return;
@@ -145,6 +156,8 @@ impl Claims {
             .entry((statement.kind, statement.pattern.to_owned()))
             .or_default() += 1;
 
+        // The vote may be one that its node lost with its disk, so a second vote would be no
+        // violation.
         if statement.kind == ClaimKind::Voted && self.are_lines_old && self.has_forgotten_votes {
             return;
         }
@@ -162,6 +175,7 @@ impl Claims {
                 .add(statement.node, first);
         }
 
+        // For a claim to lead, the value to compare is the node that makes it.
         let hash = match statement.kind {
             ClaimKind::Leads => statement.node.into(),
             _ => self.hasher.hash_one(value),
@@ -183,6 +197,8 @@ impl Claims {
             Entry::Vacant(_) if is_full => self.unchecked += 1,
             Entry::Vacant(new) => {
                 let mut claim = claim();
+                // Once the memory for long values is used up, keep only their beginnings. The hash
+                // still covers the whole value.
                 self.long_value_bytes += value.len().saturating_sub(TEXT_LENGTH_MAX);
                 if self.long_value_bytes > LONG_VALUE_BYTES_MAX {
                     claim.value = excerpt(value, 0);
@@ -202,6 +218,8 @@ impl Claims {
         }
     }
 
+    /// Records a built-in node's line about its term, and checks that the term is not below the
+    /// node's last promise.
     pub fn add_term(&mut self, node: Node, at: Instant, line: &str) {
         let Some(TermLine {
             term, is_promise, ..
@@ -225,12 +243,13 @@ impl Claims {
         }
     }
 
-    /// The number of entries that others have applied since this node last did, if its lines show that.
+    /// Returns the number of entries that other nodes have applied since this node last applied
+    /// one, if the logs show it.
     pub fn applied_gap(&self, service: Option<&str>, node: Node) -> Option<u64> {
         self.applied.get(&service.map(str::to_owned))?.gap_of(node)
     }
 
-    /// See [`AppliedLines::progress_of`].
+    /// Returns a node's position among its service's entries. See [`AppliedLines::progress_of`].
     pub fn applied_progress(&self, service: Option<&str>, node: Node) -> Option<(u64, u64)> {
         self.applied
             .get(&service.map(str::to_owned))?
@@ -247,6 +266,7 @@ impl Claims {
         self.first.retain(|_, (_, claim, _)| claim.at > median);
     }
 
+    /// Returns the patterns that have never matched.
     pub fn unmatched(&self) -> impl Iterator<Item = &(ClaimKind, String)> {
         self.matches
             .iter()
@@ -254,17 +274,19 @@ impl Claims {
             .map(|(pattern, _)| pattern)
     }
 
-    /// The number of terms, votes, indexes or transactions.
+    /// Returns the number of subjects of a kind: terms, votes, indexes or transactions.
     pub fn count(&self, kind: ClaimKind) -> usize {
         self.first.keys().filter(|it| it.kind == kind).count()
     }
 
-    /// A node whose disk the harness has emptied cannot remember its votes. Any name may be its own.
+    /// Forgets the votes and promises of a node whose disk the harness has emptied, since the node
+    /// cannot remember them.
     pub fn forget_votes_of(&mut self, node: Node) {
         self.has_forgotten_votes = true;
         self.promises.remove(&node);
         self.first.retain(|subject, _| match subject.voter {
             Some(Voter::Writer(writer)) => writer != node,
+            // Any voter that a candidate has named may be this node.
             Some(Voter::Named(_)) => false,
             None => true,
         });
@@ -275,6 +297,7 @@ impl Claims {
 fn cut_to_difference(claims: &mut [Claim; 2]) {
     let pairs = claims[0].value.chars().zip(claims[1].value.chars());
     let equal = pairs.take_while(|(one, other)| one == other).count();
+    // Skip the common prefix only if the difference would otherwise come near or past the cut.
     let from = if equal + CONTEXT_LENGTH > TEXT_LENGTH_MAX {
         equal - CONTEXT_LENGTH
     } else {
@@ -285,6 +308,7 @@ fn cut_to_difference(claims: &mut [Claim; 2]) {
     }
 }
 
+/// Returns up to `TEXT_LENGTH_MAX` characters from position `from`, with `…` at each cut.
 fn excerpt(value: &str, from: usize) -> String {
     let mut characters = value.chars().skip(from);
     let mut shown = String::from_iter(characters.by_ref().take(TEXT_LENGTH_MAX));
@@ -303,7 +327,7 @@ mod tests {
 
     use super::*;
 
-    /// Nodes 1 and 2 are of one service, and node 3 is of another.
+    /// Adds a claim. Nodes 1 and 2 belong to one service, and node 3 to another.
     fn add(claims: &mut Claims, kind: ClaimKind, node: Node, groups: &str) {
         claims.add(&Statement {
             kind,

@@ -1,9 +1,9 @@
 //! Finds out whether the user's tests have contacted a node. Faults hit only nodes, so tests that
-//! contact none have met no fault.
+//! contact no node have met no fault.
 //!
-//! On a switch, the harness sees the packets of all clients. Those during an execution are the test's,
-//! unless the harness was probing nodes itself. On other networks, it only knows whether the tests were
-//! told an address.
+//! On the virtual network, the harness sees the packets of all clients. Packets during an execution
+//! of a test belong to that test, unless the harness was probing nodes itself. On other networks,
+//! the harness knows only whether the tests were given an address.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -16,30 +16,30 @@ use super::executions::{Execution, TestStage};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Contact {
     Seen,
-    /// They may have reached a node in a way that the harness cannot see.
+    /// The tests may have reached a node in a way that the harness cannot see.
     Possible,
     Never,
 }
 
-/// The facts about the ways from the tests to the nodes.
+/// The evidence on whether the tests could reach the nodes, and did.
 pub struct ContactEvidence {
-    /// `None` without a switch.
+    /// The clients' traffic. `None` without the virtual network.
     pub traffic: Option<ClientTraffic>,
     /// The beginning of the run.
     pub origin: Instant,
-    /// Whether the harness asks the nodes for their leader from the start of the load on.
+    /// True if the harness polls the nodes for their leader from the start of the load on.
     pub is_leader_polled: bool,
-    /// Whether the tests can have the address of a node without a switch.
+    /// True if the tests can know the address of a node without the virtual network.
     pub can_know_address: bool,
     pub run_folder: PathBuf,
-    /// Whether the tests were given a path in that folder.
+    /// True if the tests were given a path in `run_folder`.
     pub knows_node_files: bool,
-    /// Whether all drivers were tried before the load, when nothing else talked to the nodes.
+    /// True if all drivers were tried before the load, when nothing else talked to the nodes.
     pub were_drivers_tried: bool,
 }
 
 impl ContactEvidence {
-    /// Judges these executions.
+    /// Decides whether any of these executions contacted a node.
     pub fn judge(&self, executions: &[&Execution], faults: &[FaultReport]) -> Contact {
         let possible_if = |is_possible| {
             if is_possible {
@@ -54,28 +54,32 @@ impl ContactEvidence {
 
         let since_origin = |at: &Instant| at.saturating_duration_since(self.origin);
         let mut times: Vec<Duration> = traffic.times.iter().map(since_origin).collect();
+        // Ignore packets that may be the nemesis's own probes.
         times.retain(|at| !faults.iter().any(|fault| was_probing(fault, *at)));
 
+        // Polls for the leader mix with the tests' packets, except in the trial before the load.
         let is_clear = |it: &&&Execution| !self.is_leader_polled || it.stage == TestStage::Trial;
         let mut clear = executions.iter().filter(is_clear);
         if clear.any(|execution| has_time_in(execution, &times)) {
             return Contact::Seen;
         }
 
+        // No packet is clearly a test's. Contact is still possible among the polls, or through a
+        // Unix socket.
         let may_hide_in_polls =
             self.is_leader_polled && (self.can_know_address || !self.were_drivers_tried);
         let mut sockets = traffic.unix_sockets.iter();
         possible_if(sockets.any(|socket| self.can_know_path(socket)) || may_hide_in_polls)
     }
 
-    /// A client knows a usual place such as `/tmp`, but not the folder of this run. A relative path
-    /// begins in a node's folder.
+    /// Returns whether a test can know the path of a socket. A client knows a usual place such as
+    /// `/tmp`, but not the folder of this run. A relative path begins in a node's folder.
     fn can_know_path(&self, socket: &Path) -> bool {
         self.knows_node_files || socket.is_absolute() && !socket.starts_with(&self.run_folder)
     }
 }
 
-/// Whether the nemesis may have talked to nodes for this fault at this time.
+/// Returns whether the nemesis may have talked to nodes for this fault at this time.
 fn was_probing(fault: &FaultReport, at: Duration) -> bool {
     // A rolling restart probes each node before it hits the next one.
     let may_roll = fault.fault.ends_processes() && fault.targets.len() > 1;
@@ -83,6 +87,7 @@ fn was_probing(fault: &FaultReport, at: Duration) -> bool {
     let has_commands = matches!(scope, FaultScope::Cluster | FaultScope::Anything);
 
     let times = fault.times;
+    // Most faults probe nodes only while they heal. The others may do so from their beginning.
     let from = match times.heal_began_ns {
         Some(heal_began) if !may_roll && !has_commands => heal_began,
         _ => times.began_ns,
@@ -91,6 +96,7 @@ fn was_probing(fault: &FaultReport, at: Duration) -> bool {
     fault.outcome != Outcome::Skipped && (from..=until).contains(&(at.as_nanos() as u64))
 }
 
+/// Returns whether any of the times falls within the execution.
 fn has_time_in(execution: &Execution, sorted_times: &[Duration]) -> bool {
     let first = sorted_times.partition_point(|at| *at < execution.began);
     let next = sorted_times.get(first);

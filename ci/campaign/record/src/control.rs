@@ -1,5 +1,6 @@
-//! The control: a fresh system without faults. It shows whether a run's own clients can cause what looks
-//! like a missed recovery.
+//! Decides whether a run needs a *control*: a repetition on a fresh system without faults. The
+//! control shows whether the run's own clients can cause a failure that looks like a missed
+//! recovery.
 
 use std::time::Duration;
 
@@ -17,36 +18,43 @@ use super::test_record::TestRecord;
 /// The folder of the control, within that of its run.
 pub const FOLDER: &str = "control";
 
-/// A control may be this many times slower than its run before it is given up.
+/// The factor by which a control may be slower than its run before it is given up.
 const SLOWDOWN_MAX: u32 = 2;
 
-/// A control has one more pass than its run, and at least four interruptions with a pass after each.
+/// The number of executions that a control needs on top of its run's passes: one more pass, and at
+/// least four interruptions with a pass after each.
 const FURTHER_EXECUTIONS: u32 = 9;
 
 /// The part of a run that a control repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Experiment {
-    /// The suite has not passed since a fault, which may have cut its clean-up short.
+    /// The user's test suite. It has not passed since a fault, which may have cut its clean-up
+    /// short.
     Suite(SuiteCourse),
-    /// Nodes are ready, and do not serve. They may have a rate limit, or a long queue.
+    /// The load. The nodes are ready but do not serve, perhaps because of a rate limit or a long
+    /// queue.
     Load(LoadCourse),
 }
 
+/// The amount of load that a run had before its outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoadCourse {
-    /// Without the first burst, whose size varies with the host.
+    /// The number of successful operations. Leaves out the first burst, whose size varies with the
+    /// host.
     pub successes: u64,
     pub writes: u64,
-    /// Whether the last requests got no response, rather than an error.
+    /// True if the last requests got no response, rather than an error.
     pub has_hung: bool,
 }
 
+/// The executions of a test suite in a run, before it began to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SuiteCourse {
     /// The time from the start of the system until the first pass.
     pub first_pass: Duration,
     pub passes: usize,
-    /// The time into the first of the final failures at which a fault began, if one did.
+    /// The time between the start of the first execution that kept failing and a fault during it,
+    /// if there was one.
     pub hit_after: Option<Duration>,
 }
 
@@ -54,20 +62,21 @@ pub struct SuiteCourse {
 pub enum ControlOutcome {
     /// The system kept working, so the faults are to blame.
     Healthy,
-    /// It failed too, in this way.
+    /// The control failed too, as described.
     Failed(String),
-    /// It hung too, and stayed so without any client. No load excuses that.
+    /// The control hung too, and stayed hung without any client. No load excuses that.
     Deadlocked,
-    /// The run had no fault, and so was its own control. Its system hung, and stayed so without clients.
+    /// The run had no fault, and so was its own control. Its system hung, and stayed hung without
+    /// clients.
     StayedHung,
-    /// The same, but its system came back without clients.
+    /// The run had no fault and its system hung, but the system recovered once the clients stopped.
     CameBack,
-    /// It could not be tried to its end, for this reason.
+    /// The control could not be completed, for this reason.
     Incomplete(String),
 }
 
 impl Experiment {
-    /// `None` if no verdict depends on a control.
+    /// Returns the experiment for a run, or `None` if no verdict depends on a control.
     pub fn for_run(plan: &Plan, record: &RunRecord) -> Option<Experiment> {
         if let Some(course) = record
             .tests
@@ -80,7 +89,8 @@ impl Experiment {
         LoadCourse::before_outage(plan, &record.course, &record.clients.meter).map(Experiment::Load)
     }
 
-    /// The longest time from the preparation of the fresh system until its outcome.
+    /// Returns the time limit of the control, from the preparation of the fresh system until its
+    /// outcome.
     pub fn time_limit(self, plan: &Plan, record: &RunRecord) -> Duration {
         let start = record.timeline.time_of(Phase::Start..=Phase::Start);
         let start = start.map_or(Duration::ZERO, |it| it.end - it.start);
@@ -95,10 +105,12 @@ impl Experiment {
 }
 
 impl LoadCourse {
-    /// `None` unless the load may have caused an outage that decides the verdict.
+    /// Returns the load to repeat, or `None` unless it may have caused an outage that decides the
+    /// verdict.
     pub fn before_outage(plan: &Plan, course: &Course, meter: &LoadMeter) -> Option<LoadCourse> {
-        // A wrong response has decided the verdict anyway.
+        // After a wrong response, the verdict is decided anyway.
         let is_open = course.violation_seen.is_none() && course.is_healed();
+        // Only a third-party system is suspected of a limit on its load.
         let may_have_limit =
             !plan.system.info.is_built_in() && !plan.load.workload.has_only_tests();
         if !is_open || !may_have_limit || !ends_in_outage(course) {
@@ -114,7 +126,7 @@ impl LoadCourse {
 }
 
 impl SuiteCourse {
-    /// The time in which the executions of a control would pass at the pace of the run.
+    /// Returns the time that the executions of a control would take at the pace of the run.
     fn time_of_executions(self, tests: &TestRecord) -> Duration {
         let passes = tests
             .executions
@@ -126,8 +138,8 @@ impl SuiteCourse {
     }
 }
 
-/// The lapse of a run in which all nodes have hung without any fault or command. A control could only
-/// repeat such a run.
+/// Returns the failure to serve of a run in which all nodes hung without any fault or command. A
+/// control could only repeat such a run.
 pub fn find_faultless_hang<'a>(plan: &Plan, course: &'a Course) -> Option<&'a Lapse> {
     let hung_nodes = course.unanswered.iter().flatten().filter(|it| it.slow);
     let has_all_hung = hung_nodes.count() == usize::from(plan.system.client_nodes());
@@ -138,6 +150,7 @@ pub fn find_faultless_hang<'a>(plan: &Plan, course: &'a Course) -> Option<&'a La
     course.lapse()
 }
 
+/// Returns the course of the test suite, if it failed only by not passing again after the heal.
 fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse> {
     let all = &tests.executions;
     let failed = all.iter().find(|it| it.outcome() == TestOutcome::Failed)?;
@@ -146,6 +159,7 @@ fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse
     }
 
     let mut passes = all.iter().filter(|it| it.end == TestEnd::Passed);
+    // Go back to the first execution of this command after its last pass.
     let own = all.iter().rev().filter(|it| it.name == failed.name);
     let first = own
         .take_while(|it| it.end != TestEnd::Passed)
@@ -161,7 +175,7 @@ fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse
     })
 }
 
-/// Whether clients were not served, although every node was ready.
+/// Returns whether clients were not served at the end, although every node was ready.
 fn ends_in_outage(course: &Course) -> bool {
     let Some(missed) = &course.unanswered else {
         return false;
@@ -171,7 +185,8 @@ fn ends_in_outage(course: &Course) -> bool {
     }
 
     if let Some(lapse) = course.lapse() {
-        // No limit on the load explains one node that hangs for good while others serve the same load.
+        // A limit on the load cannot explain one node that hangs for good while others serve the
+        // same load.
         let has_hung_alone = lapse.has_hung && missed.iter().any(|it| Some(it.node) == lapse.node);
         return !(has_hung_alone && course.faults.is_empty());
     }

@@ -1,4 +1,4 @@
-//! The course of a run, phase by phase.
+//! The observations of a run, phase by phase, from which its verdict is decided.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -22,36 +22,40 @@ use super::in_doubt::{BlockedTxns, Termination};
 use super::recovery::Lapse;
 use super::uptime::{LoadUptime, length};
 
-/// A field keeps its default if the run ended before its phase.
+/// The observations of one run. A field keeps its default if the run ended before that field's
+/// phase.
 #[derive(Default)]
 pub struct Course {
     // The start.
     pub never_served: Option<String>,
-    /// Processes that ended without being asked to, then or later.
+    /// The processes that ended without being asked to, at the start or later.
     pub exits: Vec<ExitEvent>,
 
     // The load.
     pub faults: Vec<FaultReport>,
     pub scenarios: Vec<ScenarioReport>,
     pub rounds: Vec<RoundReport>,
-    /// The reason why a script of the plan has not had its rounds.
+    /// The reason why a script of the plan did not get its rounds.
     pub unreached: Option<String>,
-    /// The `expect` that has failed, with the time of the history at which it did.
+    /// The `expect` that failed, with the time in the history at which it did.
     pub unmet: Option<(Duration, UnmetExpectation)>,
-    /// Set if a round has ended halfway through changes that no heal undoes. Its nodes stay as they are.
+    /// True if a round ended halfway through changes that no heal undoes. The nodes are left as
+    /// they are.
     pub is_abandoned: bool,
-    /// Describes a crash or a promised failover that the run should have reached.
+    /// A description of a crash or a promised failover that the run should have reached, but did
+    /// not.
     pub missed_essentials: Option<String>,
     /// The time of the history at which a check during the load first saw a violation.
     pub violation_seen: Option<Duration>,
-    /// Whether a violation has ended the rounds.
+    /// True if a violation ended the rounds.
     pub has_failed_round: bool,
     pub read_backs: Vec<ReadBack>,
     /// The last time of the history at which the system had recovered from a round.
     pub last_recovery: Duration,
     /// Set if the system did not work although no fault was in place. That ends the load.
     pub breakdown: Option<Breakdown>,
-    /// How long the cluster served, unless a violation, a breakdown or a flood ended the load.
+    /// The time in which the cluster served. `None` if a violation, a breakdown or a flood ended
+    /// the load.
     pub uptime: Option<LoadUptime>,
     pub blocked: Option<BlockedTxns>,
     /// Set if the user has asked for each fault.
@@ -59,17 +63,18 @@ pub struct Course {
 
     // The heal.
     pub healing: Healing,
-    /// The nodes that were started again, and neither get ready nor make progress. `healing` has an entry for each.
+    /// The nodes that were restarted, but neither become ready nor make progress. `healing` has an
+    /// entry for each.
     pub hung_nodes: Vec<NodeNumber>,
-    /// Whether the other nodes served during the last fault, which leaves a few nodes broken.
+    /// The service of the remaining nodes during the last fault, which leaves a few nodes broken.
     pub survivors: Option<MinorityLoss>,
     /// The time from the heal until the cluster served again.
     pub recovered: Option<Duration>,
-    /// Set if it did not.
+    /// Set if the cluster did not serve again after the heal.
     pub stuck: Option<NoRecovery>,
-    /// Whether a node then failed its probe, or kept exiting.
+    /// True if a node failed its probe after the heal, or kept exiting.
     pub has_unready_node: bool,
-    /// Whether all transactions were decided in the end.
+    /// The outcome of the wait for all transactions to be decided.
     pub termination: Termination,
 
     // The final reads.
@@ -77,9 +82,10 @@ pub struct Course {
     pub unanswered: Option<Vec<MissedReads>>,
     pub settlement: Settlement,
     pub digests: Digests,
-    /// Whether the traces have shown all that a protocol promises for the end.
+    /// True if the traces show every property that a protocol promises for the end of a run.
     pub has_met_ends: bool,
-    /// The phases whose wait for reads got extra time on an overloaded host, in which nothing changed.
+    /// The phases whose wait for reads got extra time on an overloaded host, and saw no change in
+    /// that time.
     pub made_up_waits: Vec<Phase>,
 
     // The control, if a verdict depends on one.
@@ -88,10 +94,10 @@ pub struct Course {
     // An early end.
     /// Set if the nodes flooded each other.
     pub flood: Option<String>,
-    /// Set by a violation, or by a mistake in the user's model.
+    /// True if a violation, or a mistake in the user's model, stopped the run.
     pub stopped: bool,
     pub interrupted: bool,
-    /// Set if the interruption was the deadline of `--for`, and not Ctrl-C.
+    /// True if the interruption was the deadline of `--for`, and not Ctrl-C.
     pub is_out_of_time: bool,
 }
 
@@ -100,7 +106,7 @@ impl Course {
         self.interrupted || self.stopped || self.is_abandoned || self.flood.is_some()
     }
 
-    /// The cause of an interruption, in words.
+    /// Returns the cause of an interruption, in words.
     pub fn interruption(&self) -> &'static str {
         if self.is_out_of_time {
             "cut short by --for"
@@ -109,12 +115,12 @@ impl Course {
         }
     }
 
-    /// Whether all nodes and links work again.
+    /// Returns whether all nodes and links work again.
     pub fn is_healed(&self) -> bool {
         self.exits.is_empty() && self.healing.complete()
     }
 
-    /// Whether nothing has kept the load from its later rounds.
+    /// Returns whether the load got through its rounds without being ended by a problem.
     pub fn has_had_all_rounds(&self) -> bool {
         !self.has_ended_early()
             && self.is_healed()
@@ -122,8 +128,9 @@ impl Course {
             && !self.has_failed_round
     }
 
-    /// How long the check after a scenario has waited in vain for this symptom to end.
+    /// Returns how long the check after a scenario waited in vain for this symptom to end.
     pub fn time_waited_with(&self, symptom: &Symptom) -> Duration {
+        // A lapse in which no node served at all also counts as `NoService`.
         let is_down = *symptom == Symptom::NoService && self.lapse().is_some_and(|it| it.is_total);
         let same = self
             .breakdown
@@ -132,7 +139,7 @@ impl Course {
         same.map_or(Duration::ZERO, |it| length(&it.time))
     }
 
-    /// The violation of the rule for recovery, if there was one.
+    /// Returns the violation of the rule for recovery, if there was one.
     pub fn lapse(&self) -> Option<&Lapse> {
         match &self.breakdown.as_ref()?.symptom {
             Symptom::Lapse(lapse) => Some(lapse),
@@ -140,7 +147,7 @@ impl Course {
         }
     }
 
-    /// Whether all faults are healed, and the cluster serves again.
+    /// Returns whether all faults are healed, and the cluster serves again.
     pub fn is_well(&self) -> bool {
         self.is_healed() && self.recovered.is_some()
     }
@@ -155,10 +162,11 @@ pub struct ReadBack {
 /// A system that did not work again after a scenario.
 #[derive(Clone, Debug)]
 pub struct Breakdown {
-    /// What had come before, in words: `the scenario stall`, `a fault`. `None` in a run without faults.
+    /// The preceding event, in words: `the scenario stall`, `a fault`. `None` in a run without
+    /// faults.
     pub after: Option<String>,
     pub symptom: Symptom,
-    /// The time of the history in which the check waited for it to end.
+    /// The span of the history in which the check waited for the symptom to end.
     pub time: Range<Duration>,
 }
 
@@ -167,20 +175,22 @@ pub enum Symptom {
     /// A node is not ready.
     NoService,
     Lapse(Lapse),
-    /// It refuses clients, and logs no more entries while the others do.
+    /// The named node refuses clients, and logs no more entries while the other nodes do.
     IdleFollower(String),
-    /// It is so many entries behind, and does not gain on the others while clients write.
+    /// The named node is this many entries behind, and does not gain on the others while clients
+    /// write.
     StaysBehind(String, u64),
     FailingTest,
     StalledWork,
     StalledJobs,
     UnreadKeys,
-    /// Mostly the rule for recovery sees that first.
+    /// No job was accepted. The rule for recovery usually notices this first.
     RefusedJobs,
     /// Reads kept lacking acknowledged writes, although they may lag only for a while.
     MissingWrites,
     DivergedReplicas,
-    /// Seen during a fault that `serves-without` covers. `minority-down` repeats that fault.
+    /// Writes stalled at the remaining nodes during a fault that `serves-without` covers.
+    /// `minority-down` repeats that fault.
     NoFailover,
 }
 
@@ -220,18 +230,18 @@ impl Breakdown {
     }
 }
 
-/// The end of the wait for stale and eventual reads.
+/// The outcome of the wait for stale and eventual reads to become right.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Settlement {
     #[default]
     Right,
-    /// They were still behind when their time was up.
+    /// The reads were still behind when their time was up.
     Stalled,
-    /// So many keys were behind after this time, but fewer and fewer.
+    /// This many keys were still behind after this time, but their number was falling.
     Shrinking { keys: usize, time: Duration },
 }
 
-/// What the user has said during `tribunal up`.
+/// The user's requests and reports during `tribunal up`.
 pub struct UserOrders {
     /// The time of the run in which the system was up.
     pub time: Range<Duration>,
@@ -248,17 +258,18 @@ pub struct NoRecovery {
     pub nodes: Vec<NodeNumber>,
 }
 
-/// The service of the remaining nodes while a few stay broken.
+/// The outcome of the check that the remaining nodes serve while a few stay broken.
 pub struct MinorityLoss {
-    /// The fault on the others.
+    /// The fault that keeps the other nodes broken.
     pub last: LastFault,
     /// The number of all nodes.
     pub nodes: usize,
     /// The time of the history at which the wait began.
     pub began: Duration,
-    /// The time until all of them had answered, or until the limit.
+    /// The time until all remaining nodes had responded, or until the limit.
     pub time: Duration,
-    /// What did not work until the end; empty if they serve.
+    /// Descriptions of everything that still did not work at the end. Empty if the remaining nodes
+    /// serve.
     pub missing: Vec<String>,
 }
 
@@ -267,7 +278,8 @@ impl MinorityLoss {
         self.began..self.began + self.time
     }
 
-    /// Describes them: `3 of 5 nodes after n1 was killed`.
+    /// Describes the remaining nodes: `3 of 5 nodes after n1 was killed`. `did` is inserted after
+    /// "nodes".
     pub fn describe(&self, did: &str) -> String {
         let how = self.last.fault.info().nodes_were;
         let (nodes, away) = (self.nodes, self.last.nodes());
@@ -281,17 +293,17 @@ impl MinorityLoss {
 /// The final reads that a node did not complete.
 pub struct MissedReads {
     pub node: NodeNumber,
-    /// The number of reads without an answer.
+    /// The number of reads without a response.
     pub reads: usize,
-    /// The first of them, in words.
+    /// The first such read, in words.
     pub first: String,
-    /// The last error; `None` if the node answers, but the read does not come to an end.
+    /// The last error. `None` if the node responds, but the read never finishes.
     pub why: Option<String>,
-    /// Whether that was a refusal, which is fine if other nodes serve.
+    /// True if the last error was a refusal, which is fine if other nodes serve.
     pub refused: bool,
-    /// Whether nearly all the time passed in waiting. Then nobody knows whether the node refuses or
-    /// hangs: a client can report both as a failure.
+    /// True if nearly all the time was spent waiting. It is then unknown whether the node refuses
+    /// or hangs, since a client can report both as a failure.
     pub slow: bool,
-    /// Whether it answered clients before.
+    /// True if the node served clients earlier.
     pub served: bool,
 }

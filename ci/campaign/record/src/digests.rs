@@ -7,7 +7,7 @@ use serde::Serialize;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Replica {
     pub node: String,
-    /// The position up to which it has applied decisions.
+    /// The position up to which the replica has applied decisions.
     pub applied: u64,
     pub digest: u64,
 }
@@ -17,20 +17,21 @@ pub struct ReplicaLag {
     pub stays: Replica,
     /// The most advanced replica.
     pub ahead: Replica,
-    /// How long no lagging node has made progress.
+    /// The time for which no lagging node has made progress.
     pub still_ms: u64,
 }
 
-/// Two replicas whose `digest` has printed different states. The one with the rarer state comes first.
+/// Two replicas whose `digest` commands printed different states. The replica with the rarer state
+/// comes first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct StateDifference {
     pub nodes: [String; 2],
     pub files: [PathBuf; 2],
     /// The number of the first line that differs, from 1.
     pub line: u64,
-    /// That line of each state, unless the state has ended before it.
+    /// The differing line of each state, or `None` if the state ends before it.
     pub texts: [Option<String>; 2],
-    /// How long no replica has changed.
+    /// The time for which no replica has changed.
     pub still_ms: u64,
 }
 
@@ -41,9 +42,11 @@ pub enum Digests {
     /// The system does not report digests, or has a single node.
     NothingToCompare,
     Equal(Vec<Replica>),
-    /// So many nodes answer clients alike or print the same state, in systems without positions.
+    /// This many nodes give clients the same responses or print the same state. Used for systems
+    /// without positions.
     Agree(usize),
-    /// What two nodes answer when they had time to agree.
+    /// Two nodes responded differently although they had time to agree. The text gives their
+    /// responses.
     Disagree(String),
     /// Different digests at the same position.
     Different(Replica, Replica),
@@ -52,6 +55,6 @@ pub enum Digests {
     /// The replicas did not reach the same position, and this many nodes were silent.
     Apart(Vec<Replica>, usize),
     StatesDiffer(StateDifference),
-    /// Why the printed states show nothing.
+    /// The printed states prove nothing, for this reason.
     NotCompared(String),
 }

@@ -1,17 +1,18 @@
-//! The most frequent error of one kind of operation, in bounded memory.
+//! Finds the most frequent error of one kind of operation, in bounded memory.
 
 use std::fmt;
 
 use tribunal_terminal::units::with_commas;
 
-/// The number of different errors that are counted at a time. An error is certainly kept if more
-/// than one in this many are like it (Misra and Gries 1982, "Finding repeated elements", §3).
+/// The number of different errors that are counted at a time. An error is certain to be kept if
+/// more than one in this many errors match it (Misra and Gries 1982, "Finding repeated elements",
+/// §3).
 const KINDS_MAX: usize = 16;
 
-/// A verdict has room for about two lines of an error.
+/// The number of characters of an error that are kept. A verdict has room for about two lines.
 const SHOWN_CHARACTERS_MAX: usize = 160;
 
-/// Errors that differ only in their numbers count as one.
+/// Counts errors. Errors that differ only in their digits count as the same.
 #[derive(Default)]
 pub struct ErrorTally {
     kinds: Vec<ErrorKind>,
@@ -19,12 +20,13 @@ pub struct ErrorTally {
 
 struct ErrorKind {
     without_digits: String,
-    /// The count, less the errors of other kinds for which there was no room.
+    /// The Misra-Gries counter: the count, less the errors of other kinds for which there was no
+    /// room.
     weight: u64,
     error: CommonError,
 }
 
-/// The first error of a kind, and the number of those like it.
+/// The first error of a kind, and the number of errors of that kind.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommonError {
     pub count: u64,
@@ -50,6 +52,8 @@ impl ErrorTally {
                 },
             });
         } else {
+            // There is no room for a new kind. It costs every kept kind one point, and rare kinds
+            // drop out.
             self.kinds.iter_mut().for_each(|kind| kind.weight -= 1);
             self.kinds.retain(|kind| kind.weight > 0);
         }

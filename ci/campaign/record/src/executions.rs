@@ -8,7 +8,8 @@ use tribunal_nemesis::{FaultReport, Node};
 
 use super::fault_times::faults_during;
 
-/// An error is cut off after seven lines, of which three say what has failed.
+/// The number of lines of a test's output in an error. An error is cut off after seven lines, of
+/// which three say what has failed.
 const LINES_IN_ERROR: usize = 4;
 
 /// The stages of a run in their order, as its tests see them.
@@ -18,9 +19,9 @@ pub enum TestStage {
     Trial,
     Load,
     Heal,
-    /// The faults are healed, and running executions come to their end.
+    /// The faults are healed, and running executions may finish.
     Drain,
-    /// They are killed instead.
+    /// Running executions are killed, instead of finishing.
     Kill,
     Last,
 }
@@ -29,18 +30,19 @@ pub enum TestStage {
 pub enum TestEnd {
     Passed,
     Failed,
-    /// It exited with one of the manifest's codes for that.
+    /// The test exited with one of the codes that the manifest defines as "no result".
     NoResultCode,
-    /// It failed after a fault, as an ordinary test suite may until the system has recovered.
+    /// The test failed after a fault, as an ordinary test suite may until the system has recovered.
     Excused,
     TimedOut,
-    /// The run went on without it.
+    /// The run went on without waiting for the test.
     Stopped,
-    /// It printed too much, or another process killed it.
+    /// The test printed too much, or another process killed it.
     Killed,
 }
 
 impl TestEnd {
+    /// Returns whether the test exited on its own.
     pub fn is_by_itself(self) -> bool {
         !matches!(self, TestEnd::TimedOut | TestEnd::Stopped | TestEnd::Killed)
     }
@@ -56,21 +58,22 @@ pub enum TestOutcome {
 #[derive(Clone, Debug)]
 pub struct Execution {
     pub name: String,
-    /// The stage in which it began.
+    /// The stage in which the execution began.
     pub stage: TestStage,
-    /// The node of its placeholders.
+    /// The node that the command's placeholders refer to.
     pub node: Node,
-    /// Since the run began.
+    /// The start of the execution, as the time since the run began.
     pub began: Duration,
     pub ended: Duration,
     pub end: TestEnd,
-    /// Whether a timeout is excused: by a fault during the load, or because it need not end.
+    /// True if a timeout is excused, either by a fault during the load or because the command need
+    /// not end.
     pub may_hang: bool,
     /// The end in words, such as `exited with code 1`.
     pub how: String,
-    /// The last line of its output, if it is excused.
+    /// The last line of the output, if the failure is excused.
     pub last_line: Option<String>,
-    /// Only the first executions of each outcome keep this.
+    /// The command and its output. Kept only for the first executions of each outcome.
     pub output: Option<Box<TestOutput>>,
 }
 
@@ -80,9 +83,9 @@ pub struct TestOutput {
     pub command: String,
     pub file: PathBuf,
     pub last_lines: Vec<String>,
-    /// The line that says why it failed.
+    /// The line that says why the test failed.
     pub cause: Option<String>,
-    /// A line that may complain about data from an earlier execution. It only chooses a hint.
+    /// A line that may complain about data from an earlier execution. Used only to choose a hint.
     pub leftover_line: Option<String>,
 }
 
@@ -96,19 +99,22 @@ impl Execution {
         }
     }
 
+    /// Returns whether the execution overlapped an effective fault, and passed or failed. An
+    /// excused failure counts.
     pub fn has_result_under_fault(&self, faults: &[FaultReport]) -> bool {
         let met = faults_during(faults, self.began, self.ended);
         let has_result = self.outcome() != TestOutcome::NoResult || self.end == TestEnd::Excused;
         has_result && met.iter().any(|fault| fault.effective)
     }
 
-    /// The lines for the user: the command, and the end of its output.
+    /// Returns the lines for the user: the command, and the end of its output.
     pub fn describe_output(&self) -> Vec<String> {
         let output = self.output.as_ref();
         output.map_or_else(Vec::new, |it| it.describe(&it.last_lines))
     }
 
-    /// The same in the few lines that an error has, with the cause from a stack trace above them.
+    /// Like `describe_output`, but within the few lines that an error has. If the cause in a stack
+    /// trace would be cut off, it replaces the first line.
     pub fn describe_output_briefly(&self) -> Vec<String> {
         let Some(output) = &self.output else {
             return Vec::new();

@@ -10,31 +10,35 @@ use tribunal_nemesis::{Edge, FaultKind, FaultReport, FaultScope, Notice, node_na
 use tribunal_plan::system::SystemPlan;
 use tribunal_runtime::adapter::Completion;
 
-/// Faults by their position in the schedule.
+/// Tracks which operations met each fault. Faults are identified by their position in the schedule.
+/// A fault is *open* from its beginning until its heal.
 #[derive(Default)]
 pub struct FaultExposure {
     faults: BTreeMap<u64, ExposedFault>,
     /// Faults that an operation could still meet.
     current: BTreeSet<u64>,
-    /// The nodes with clients, if there are others too. Any operation may need one of the others.
+    /// The nodes that get clients, if the system also has nodes without clients. Any operation may
+    /// depend on one of those.
     client_nodes: Option<Vec<String>>,
 }
 
 struct ExposedFault {
     kind: FaultKind,
-    /// Empty if it affects all nodes.
+    /// The nodes that the fault affects. Empty if it affects all nodes.
     nodes: Vec<String>,
     is_open: bool,
     operations: u64,
-    /// When the successful ones were answered, in nanoseconds since the run began.
+    /// The completion times of the successful operations that met the fault, in nanoseconds since
+    /// the run began.
     answered: Vec<u64>,
-    /// From when to when the successful operations lasted that began while it was open, at any node.
+    /// The start and end of each successful operation, at any node, that began while the fault was
+    /// open.
     successes: Vec<(Duration, Duration)>,
 }
 
 impl ExposedFault {
-    /// Whether an operation on one of its nodes would meet it now; after a kill, once the node is
-    /// back.
+    /// Returns whether an operation on one of the fault's nodes would meet it now. A fault that
+    /// ends processes is met after the restart, and any other fault while it is open.
     fn is_exposed(&self) -> bool {
         self.is_open != self.kind.ends_processes()
     }
@@ -49,8 +53,10 @@ impl FaultExposure {
         }
     }
 
+    /// Records the beginning or the end of a fault.
     pub fn on_notice(&mut self, notice: &Notice) {
         let mut nodes = notice.report.targets.clone();
+        // Any operation may depend on a node without clients, so a fault there affects all nodes.
         if let Some(with_clients) = &self.client_nodes
             && nodes.iter().any(|it| !with_clients.contains(it))
         {
@@ -67,6 +73,7 @@ impl FaultExposure {
         };
         let fault = self.faults.entry(notice.fault).or_insert(fault);
         fault.is_open = notice.edge == Edge::Begin;
+        // A kill stays current after its heal, until an operation succeeds on a restarted node.
         let comes_back = notice.kind.ends_processes() && notice.report.effective;
         if fault.is_open || comes_back {
             self.current.insert(notice.fault);
@@ -80,7 +87,7 @@ impl FaultExposure {
         current.filter_map(|id| Some((*id, self.faults.get(id)?)))
     }
 
-    /// Whether any fault has begun.
+    /// Returns whether any fault has begun.
     pub fn has_any_fault(&self) -> bool {
         !self.faults.is_empty()
     }
@@ -91,7 +98,7 @@ impl FaultExposure {
         kinds.into_iter().map(str::to_owned).collect()
     }
 
-    /// Whether a fault on the network or on another node is in place.
+    /// Returns whether a fault on the network or on another node is in place.
     pub fn may_lack_peers(&self, node: &str) -> bool {
         let mut open = self.current().filter(|(_, fault)| fault.is_open);
         open.any(|(_, fault)| {
@@ -116,8 +123,8 @@ impl FaultExposure {
         }
     }
 
-    /// Whether an operation began and took effect while one of these faults was in place. One that
-    /// only waited for the heal does not count.
+    /// Returns whether an operation began and took effect while one of these faults was in place.
+    /// An operation that only waited for the heal does not count.
     pub fn has_success_under(&self, reports: &[FaultReport]) -> bool {
         reports.iter().filter(|it| it.effective).any(|report| {
             let in_place = time_in_place(report);
@@ -130,7 +137,7 @@ impl FaultExposure {
         })
     }
 
-    /// The faults that an operation on this node would meet now.
+    /// Returns the faults that an operation on this node would meet now.
     pub fn faults_at(&self, node: &str) -> Vec<u64> {
         let hits = |nodes: &[String]| nodes.is_empty() || nodes.iter().any(|it| it == node);
         let met = self.current();
@@ -138,7 +145,8 @@ impl FaultExposure {
         met.map(|(id, _)| id).collect()
     }
 
-    /// Counts an operation that met these faults. `at` is its completion, since the run began.
+    /// Counts an operation that met these faults. `at` is the time of its completion, since the run
+    /// began.
     pub fn record_operation(&mut self, faults: &[u64], completion: &Completion, at: Duration) {
         for id in faults {
             let Some(fault) = self.faults.get_mut(id) else {
@@ -147,6 +155,7 @@ impl FaultExposure {
             fault.operations += 1;
             if matches!(completion, Completion::Ok(_)) {
                 fault.answered.push(at.as_nanos() as u64);
+                // The first success after a restart ends the exposure to that fault.
                 if !fault.is_open {
                     self.current.remove(id);
                 }
@@ -154,18 +163,20 @@ impl FaultExposure {
         }
     }
 
-    /// The number of operations that met a fault, and of those that took effect before the heal.
-    /// Operations that only succeeded after the heal say nothing about the fault.
+    /// Returns the number of operations that met a fault, and the number that took effect before
+    /// the heal. Operations that only succeeded after the heal say nothing about the fault.
     pub fn counts_of(&self, report: &FaultReport) -> (u64, u64) {
         let Some(fault) = self.faults.get(&report.id) else {
             return (0, 0);
         };
         let felt = time_in_place(report);
+        // A kill is met only after the restart, so all of its successes count.
         let counts = |at: &&u64| fault.kind.ends_processes() || felt.contains(at);
         let served = fault.answered.iter().filter(counts).count();
         (fault.operations, served as u64)
     }
 
+    /// Adds the counts of operations to the evidence of each effective fault.
     pub fn add_to(&self, reports: &mut [FaultReport]) {
         for report in reports.iter_mut().filter(|report| report.effective) {
             let (all, ok) = self.counts_of(report);
@@ -178,7 +189,8 @@ impl FaultExposure {
     }
 }
 
-/// The nanoseconds from the effect of a fault until its heal. Some effects are only seen at the heal.
+/// Returns the span from the effect of a fault until its heal, in nanoseconds. If the effect was
+/// only seen at the heal, the span starts at the fault's beginning.
 fn time_in_place(report: &FaultReport) -> RangeInclusive<u64> {
     let healed = report.times.heal_began_ns.unwrap_or(u64::MAX);
     let effective = report.times.effective_ns.filter(|at| *at < healed);

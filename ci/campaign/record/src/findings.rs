@@ -1,4 +1,5 @@
-//! The assertions of a run so far, and the first failure of each.
+//! Collects the results of a run's assertions, the first failure of each, and problems with reading
+//! the nodes' logs.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,21 +11,22 @@ use tribunal_report::assertions::{AssertionReport, AssertionResult};
 
 use super::claims::Claims;
 
-/// A program that puts values into its messages has any number of assertions.
+/// The most assertions that are tracked. A program that puts values into its messages can have any
+/// number of them.
 const ASSERTIONS_MAX: usize = 10_000;
 const FAILURES_MAX: usize = 100;
 
-/// Enough of a line to recognise it.
+/// The number of characters kept of an unreadable line, enough to recognise it.
 const EXCERPT_LENGTH: usize = 80;
 
 /// The reason why lines of a log may have been missed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LogGap {
-    /// It was truncated, and no copy was found.
+    /// The log was truncated, and no copy was found.
     Truncated,
-    /// It went through all its rotations between two looks.
+    /// The log went through all its rotations between two reads.
     RotatedAway,
-    /// It cannot be read, with this error.
+    /// The log cannot be read, with this error.
     Unreadable(String),
 }
 
@@ -33,27 +35,27 @@ pub struct Findings {
     assertions: BTreeMap<(AssertionKind, String), AssertionReport>,
     failures: Vec<AssertionFailure>,
     pub claims: Claims,
-    /// The number of last lines of an SDK that a kill has cut off before their outcome.
+    /// The number of an SDK's lines that a kill cut off before their outcome was written.
     pub torn_lines: u64,
     /// The other lines of an SDK that could not be read.
     pub unreadable: Option<UnreadableLines>,
     /// The number of times that lines of a node's log may have been missed.
     pub log_gaps: BTreeMap<(Node, PathBuf, LogGap), u64>,
-    /// Whether a node has declared or reached an assertion of an SDK.
+    /// True if a node has declared or reached an assertion of an SDK.
     pub has_node_assertions: bool,
-    /// Whether a program has reported `setup_complete`.
+    /// True if a program has reported `setup_complete`.
     pub is_set_up: bool,
     /// The number of quiet periods that commands have asked for.
     pub quiet_periods: u64,
     /// A file from `logs` that no node has written.
     pub missing_log: Option<PathBuf>,
-    /// A file from the `logs` of several nodes, whose claims count for none of them.
+    /// A file that is in the `logs` of several nodes. Its claims count for none of them.
     pub shared_log: Option<PathBuf>,
 }
 
 pub struct UnreadableLines {
     pub count: u64,
-    /// The program that wrote the first one, and its file.
+    /// The program that wrote the first unreadable line, and its file.
     pub source: String,
     pub file: PathBuf,
     /// The beginning of that line, or the error of its file.
@@ -62,10 +64,10 @@ pub struct UnreadableLines {
 
 pub struct AssertionFailure {
     pub event: AssertionEvent,
-    /// The node or the other program that wrote it.
+    /// The node or other program that wrote the event.
     pub source: String,
     pub file: PathBuf,
-    /// When it was written, or a little later.
+    /// The time at which the event was written, or a little later.
     pub at: Instant,
 }
 
@@ -75,6 +77,7 @@ impl Findings {
         self.has_node_assertions |= !event.kind.is_about_logs() && parse_node(source).is_some();
 
         let has_failed = event.outcome == AssertionOutcome::Failed;
+        // A failure is still recorded when the table is full, up to a limit of its own.
         let has_room = self.assertions.len() < ASSERTIONS_MAX
             || has_failed && self.failures.len() < FAILURES_MAX;
         let key = (event.kind, event.message.clone());
@@ -118,12 +121,12 @@ impl Findings {
         lines.count == 1
     }
 
-    /// In the order in which they were read.
+    /// Returns the first failure of each assertion, in the order in which they were read.
     pub fn failures(&self) -> &[AssertionFailure] {
         &self.failures
     }
 
-    /// The most urgent ones come first.
+    /// Returns a report for each assertion, the most urgent first.
     pub fn reports(&self) -> Vec<AssertionReport> {
         let mut reports: Vec<AssertionReport> = self.assertions.values().cloned().collect();
         reports.sort_by_key(|it| it.result);
@@ -131,6 +134,7 @@ impl Findings {
     }
 }
 
+/// Returns the report of an assertion that has been declared, but has no outcome yet.
 fn declared(event: &AssertionEvent) -> AssertionReport {
     AssertionReport {
         kind: event.kind,

@@ -1,21 +1,26 @@
-//! Tells followers that send their clients to the leader from nodes that have stopped working.
+//! Distinguishes followers, which send their clients to the leader, from nodes that have stopped
+//! working.
 //!
-//! Both refuse every request, in any words. But only a cluster in which one node served at a time before
-//! the faults has followers. These prove themselves when a quorum needs them, or by
-//! [their entries](super::applied).
+//! Both refuse every request, and the error can have any wording. But a cluster has followers only
+//! if one node served at a time before the faults. Followers prove that they work when a quorum
+//! needs them, or by [their entries](super::applied).
+//!
+//! An *overlap* is two successes in a row at one node, with a success at another node in between.
 
 use std::collections::BTreeMap;
 
 use tribunal_adapter::Completion;
 use tribunal_nemesis::Node;
 
-/// At an election, the old leader may still send a few responses after the first of its successor.
+/// The fewest overlaps that show nodes serving side by side. At an election, the old leader may
+/// still send a few responses after the first of its successor.
 const OVERLAPS_MIN: u64 = 8;
 
-/// Among equal nodes, at least half of the successes are overlaps. Elections cause far less than this part.
+/// Overlaps must also be at least one in this many successes. Among equal nodes, at least half of
+/// the successes are overlaps, and elections cause far fewer.
 const OVERLAPS_DIVISOR: u64 = 10;
 
-/// If the first fault comes at once, so many successes count as before it.
+/// The number of first successes that count as before any fault, even if a fault comes at once.
 const BASELINE_SUCCESSES: u64 = 40;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -31,13 +36,15 @@ pub struct LastResponses {
     by_node: BTreeMap<Node, Response>,
     last_server: Option<Node>,
     successes: u64,
-    /// How often a node served twice in a row before the faults, and another one in between.
+    /// The number of overlaps before the faults.
     overlaps: u64,
     has_served_side_by_side: bool,
     pub(crate) has_had_fault: bool,
 }
 
 impl LastResponses {
+    /// Records a node's response. `is_answer` is true for a success, and for a refusal that the
+    /// workload expects.
     pub fn record(&mut self, node: Node, completion: &Completion, is_answer: bool) {
         let response = match completion {
             _ if is_answer => Response::Served,
@@ -56,7 +63,7 @@ impl LastResponses {
         }
     }
 
-    /// Whether only one node served at a time while the cluster was healthy.
+    /// Returns whether only one node served at a time while the cluster was healthy.
     pub fn does_only_leader_serve(&self) -> bool {
         !self.has_served_side_by_side
     }
@@ -65,8 +72,8 @@ impl LastResponses {
         self.nodes_with(Response::Served)
     }
 
-    /// The nodes that are right to refuse. If two nodes serve, a node need not lead to do that, so
-    /// there are none.
+    /// Returns the nodes that are right to refuse. If two nodes serve, then serving does not
+    /// require leading, so there are none.
     pub fn followers(&self) -> Vec<Node> {
         if self.serving().len() > 1 || self.successes == 0 || !self.does_only_leader_serve() {
             return Vec::new();
@@ -84,7 +91,8 @@ impl LastResponses {
 mod tests {
     use super::*;
 
-    /// Three nodes take turns. In each period, these of them serve.
+    /// Sends requests to three nodes in turn, and returns the followers. Each period lists the
+    /// nodes that serve in it.
     fn followers_after(periods: &[&[Node]]) -> Vec<Node> {
         let mut responses = LastResponses::default();
         for serving in periods {

@@ -11,7 +11,7 @@ use serde::Serialize;
 use tribunal_nemesis::{FaultReport, Shape, node_name};
 use tribunal_runtime::adapter::Transactions;
 
-/// After this time without an answer, a node counts as down or unreachable.
+/// The time without a response after which a node counts as down or unreachable.
 const SILENCE_MIN: Duration = Duration::from_millis(400);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,13 +21,13 @@ pub enum Termination {
     Skipped,
     /// All transactions were decided after this time.
     Reached(Duration),
-    /// After this time, some were not.
+    /// Some transactions were still undecided after this time.
     Missed(Duration, OpenTxns),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct OpenTxns {
-    /// By transaction.
+    /// The nodes in doubt, by transaction.
     pub in_doubt: BTreeMap<String, InDoubt>,
     /// The number of undecided transactions, by coordinator.
     pub undecided: BTreeMap<String, u64>,
@@ -53,16 +53,16 @@ pub struct BlockedSpan {
     pub transaction: String,
     pub coordinator: String,
     pub nodes: BTreeSet<String>,
-    /// The first answer that reported the doubt.
+    /// The time of the first response that reported the doubt.
     pub from_ns: u64,
-    /// The first time when none of them reported it any more.
+    /// The first time at which none of `nodes` reported the doubt any more.
     pub until_ns: Option<u64>,
-    /// Faults on these nodes or the coordinator at that time.
+    /// The faults on these nodes or on the coordinator during the span.
     pub faults: Vec<String>,
 }
 
 impl BlockedSpan {
-    /// Whether a fault hit the coordinator, or separated it from a node in doubt.
+    /// Returns whether a fault hit the coordinator, or separated it from a node in doubt.
     fn is_hit_by(&self, fault: &FaultReport) -> bool {
         let hits = fault.shape.is_none() && fault.targets.contains(&self.coordinator);
         let mut nodes = self.nodes.iter();
@@ -71,14 +71,14 @@ impl BlockedSpan {
     }
 }
 
-/// The doubts of each node, and the times when it was silent.
+/// Tracks the doubts of each node, and the times when it was silent.
 #[derive(Debug, Default)]
 pub struct DoubtTracker {
-    /// By node and transaction.
+    /// The doubts that have not ended, by node and transaction.
     open: BTreeMap<(u8, String), DoubtSpan>,
     ended: Vec<((u8, String), DoubtSpan)>,
     last_answer: BTreeMap<u8, u64>,
-    /// Longer than [`SILENCE_MIN`].
+    /// For each node, its gaps between responses that were longer than [`SILENCE_MIN`].
     silences: BTreeMap<u8, Vec<(u64, u64)>>,
 }
 
@@ -86,7 +86,7 @@ pub struct DoubtTracker {
 struct DoubtSpan {
     coordinator: u8,
     from_ns: u64,
-    /// The last answer that reported it.
+    /// The time of the last response that reported the doubt.
     last_ns: u64,
     until_ns: Option<u64>,
 }
@@ -104,6 +104,7 @@ impl DoubtTracker {
             *of == node && (silent.is_some() || !status.in_doubt.contains_key(name))
         };
         for (key, mut doubt) in self.open.extract_if(.., |key, _| is_over(key)) {
+            // After a silence, the doubt is known to have lasted only until its last report.
             doubt.until_ns = Some(silent.map_or(at_ns, |_| doubt.last_ns));
             self.ended.push((key, doubt));
         }
@@ -120,7 +121,7 @@ impl DoubtTracker {
         }
     }
 
-    /// The transactions that were blocked for longer than `after`, the longest first.
+    /// Returns the transactions that were blocked for longer than `after`, the longest first.
     pub fn blocked(&self, after: Duration, faults: &[FaultReport]) -> BlockedTxns {
         // Join the doubts of all nodes about one transaction.
         let mut all = BTreeMap::<&str, BlockedSpan>::new();
@@ -148,11 +149,12 @@ impl DoubtTracker {
             });
             interval.nodes.insert(node);
             interval.from_ns = interval.from_ns.min(doubt.from_ns);
+            // If any node is still in doubt, the span has no end.
             let ends = interval.until_ns.zip(doubt.until_ns);
             interval.until_ns = ends.map(|(one, other)| one.max(other));
         }
 
-        // Name the faults that caused each.
+        // Name the faults that caused each span.
         let mut intervals: Vec<BlockedSpan> = all.into_values().collect();
         for interval in &mut intervals {
             let met = faults.iter().filter(|fault| interval.is_hit_by(fault));
@@ -165,9 +167,11 @@ impl DoubtTracker {
         BlockedTxns { after, intervals }
     }
 
+    /// Returns whether a node was silent at any time between `from` and `until`.
     fn is_silent(&self, node: u8, from: u64, until: u64) -> bool {
         let past = self.silences.get(&node).into_iter().flatten();
         let last = self.last_answer.get(&node).copied().unwrap_or_default();
+        // A silence that has not ended is not in `silences` yet.
         let now = is_silence(last, until).then_some((last, until));
         past.chain(&now)
             .any(|(begin, end)| *begin < until && from < *end)
@@ -181,14 +185,15 @@ fn is_silence(from: u64, until: u64) -> bool {
 fn overlaps(fault: &FaultReport, from: u64, until: u64) -> bool {
     let times = &fault.times;
     let began = match fault.crash {
-        // Before that, the node only waits for the place at which it crashes.
+        // Before it takes effect, the node only waits to reach its crash point.
         Some(_) => times.effective_ns.unwrap_or(u64::MAX),
         None => times.began_ns,
     };
     fault.effective && began < until && times.healed_ns.is_none_or(|healed| from < healed)
 }
 
-/// Whether a partition may separate two nodes. Only one with two sides says so for certain.
+/// Returns whether a partition may separate two nodes. The result is certain only for a partition
+/// with two sides.
 fn separates(fault: &FaultReport, one: &str, other: &str) -> bool {
     let is_named = |node: &str| fault.targets.iter().any(|target| target == node);
     match fault.shape {
@@ -212,7 +217,8 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// Node, what it is in doubt about, until when it says so every 50 ms.
+    /// Feeds a tracker. Each item is a node, the transactions that it doubts, and the milliseconds
+    /// in which it reports them every 50 ms.
     fn watched(answers: &[(u8, &[&str], std::ops::Range<u64>)]) -> DoubtTracker {
         let mut doubts = DoubtTracker::default();
         for (node, names, when) in answers {

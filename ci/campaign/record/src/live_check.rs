@@ -9,8 +9,8 @@ pub trait LiveCheck: Send + Sync {
     /// Checks the events of this recorder from now on.
     fn follow(&self, header: &Header, recorder: &Recorder);
 
-    /// Waits until the events so far hold a violation, which may be forever. Returns its place, in
-    /// words.
+    /// Waits until the events so far contain a violation, which may be never. Returns the
+    /// violation's place, in words.
     fn await_violation(&self) -> BoxFuture<'_, String>;
 
     /// Checks the keys that have had an operation since the last call.
@@ -37,7 +37,8 @@ pub enum RoundFinding {
     Violation,
 }
 
-/// A replica that is still behind makes stale reads look worse than they are.
+/// The severity of wrong reads. A replica that is still behind makes stale reads look worse than
+/// they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
     StaleReads,
@@ -56,8 +57,9 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// A model does not say how far a response is from the right one. So any new one is progress, as
-    /// when a count of open jobs falls.
+    /// Returns whether the system has made progress since `earlier`. A model does not say how far a
+    /// response is from the right one, so any new response is progress, as when a count of open
+    /// jobs falls.
     pub fn has_shrunk_since(&self, earlier: &Backlog) -> bool {
         self.keys.len() < earlier.keys.len() || self.responses > earlier.responses
     }

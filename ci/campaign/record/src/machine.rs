@@ -1,4 +1,5 @@
-//! Tells from samples whether the machine gave the nodes and the harness their time.
+//! Decides from samples whether the host gave the nodes and the harness enough processor and disk
+//! time. A missed deadline on an overloaded host proves nothing.
 
 use std::fmt;
 use std::ops::Range;
@@ -6,23 +7,26 @@ use std::time::{Duration, Instant};
 
 use tribunal_terminal::units::HumanTime;
 
-/// A deadline proves nothing if the harness stood still for this share of its time, or if a process
-/// lost as much to a crowded processor.
+/// The share of a wait that makes its deadline meaningless, if the harness was stalled for that
+/// long or a process lost that much to a crowded processor.
 const SMALL_SHARE: f64 = 0.1;
 
-/// The same for a single thread that waited, for whichever reason.
+/// The share of a wait that makes its deadline meaningless, if a single thread waited that long for
+/// any reason.
 const LARGE_SHARE: f64 = 0.5;
 
-/// The least times for these shares. A short wait shares its samples with the work around it, such
-/// as the start of a program, and a wait for the disk is only seen at the moment of a sample.
+/// The shortest lost times that count, for the small and the large share. A short wait shares its
+/// samples with the work around it, such as the start of a program. A wait for the disk is seen
+/// only at the moment of a sample.
 const SMALL_TIME_MIN: Duration = Duration::from_secs(1);
 const LARGE_TIME_MIN: Duration = Duration::from_secs(10);
 
-/// The processor is crowded if work waits this many times as long as it runs. On two cores, the
-/// factor of an etcd cluster is 5 at a load average of 5, where it is well, and 30 at one of 40.
+/// The ratio of queued to running time from which the processor counts as crowded. On two cores, an
+/// etcd cluster has a ratio of 5 at a load average of 5, where it is healthy, and 30 at a load
+/// average of 40.
 const CROWDED_FACTOR: f64 = 15.0;
 
-/// The samples of a run.
+/// The samples of the host's load during a run.
 #[derive(Default)]
 pub struct MachineLog {
     pub samples: Vec<MachineSample>,
@@ -31,7 +35,7 @@ pub struct MachineLog {
 
 pub struct MachineSample {
     pub time: Range<Instant>,
-    /// How long the harness did not run at all.
+    /// The time in which the harness did not run at all.
     pub stalled: Duration,
     pub threads: ThreadTimes,
 }
@@ -39,30 +43,30 @@ pub struct MachineSample {
 /// The times of the threads of the harness and of all its descendants, between two samples.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ThreadTimes {
-    /// The sums for all threads, on a processor and in its queue.
+    /// The total time of all threads on a processor, and in the run queue.
     pub running: Duration,
     pub queued: Duration,
-    /// The most time in the queue of one process, and of one thread.
+    /// The longest time that any one process, and any one thread, spent in the run queue.
     pub queued_process_max: Duration,
     pub queued_thread_max: Duration,
-    /// The time that the hypervisor gave to other machines, for each core.
+    /// The time per core that the hypervisor gave to other virtual machines.
     pub stolen: Duration,
-    /// Whether a thread was waiting for a disk at the moment of the sample.
+    /// True if a thread was waiting for a disk at the moment of the sample.
     pub is_waiting_for_disk: bool,
 }
 
-/// The way in which the machine withheld time.
+/// The way in which the host withheld time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Shortage {
     Stalled(Duration),
-    /// Work took this many times as long as on an idle machine.
+    /// Work took this many times as long as on an idle host.
     Processor(f64),
     Stolen(Duration),
     Disk(Duration),
 }
 
 impl MachineLog {
-    /// Tells how the machine withheld time between these instants, if it did.
+    /// Returns how the host withheld time between these instants, if it did.
     pub fn shortage(&self, time: &Range<Instant>) -> Option<Shortage> {
         let overlaps = |it: &&MachineSample| it.time.start < time.end && time.start < it.time.end;
         let samples: Vec<&MachineSample> = self.samples.iter().filter(overlaps).collect();
@@ -82,7 +86,8 @@ impl MachineLog {
             return Some(Shortage::Stalled(stalled));
         }
 
-        // Nodes that spin and crowd each other out have had their time.
+        // If the run itself used half of the cores, its nodes may be spinning and crowding each
+        // other out. That is no shortage.
         let running = total(|it| it.threads.running);
         let has_had_machine = share(running) >= self.cores as f64 / 2.0;
         let factor = total(|it| it.threads.queued).div_duration_f64(running);
@@ -105,8 +110,8 @@ impl MachineLog {
         None
     }
 
-    /// The time between these instants that even the unluckiest thread had, as far as whole samples
-    /// show it.
+    /// Returns the time between these instants that even the most delayed thread had. Counts only
+    /// samples that lie wholly within them.
     pub fn time_given(&self, time: &Range<Instant>) -> Duration {
         let is_within =
             |it: &&MachineSample| time.start <= it.time.start && it.time.end <= time.end;
@@ -126,6 +131,8 @@ impl MachineSample {
         self.time.end - self.time.start
     }
 
+    /// Returns the time spent waiting for a disk. A wait seen at the moment of the sample counts
+    /// for the whole sample.
     fn time_at_disk(&self) -> Duration {
         if self.threads.is_waiting_for_disk {
             return self.length();
@@ -167,7 +174,7 @@ mod tests {
         Duration::from_millis(milliseconds)
     }
 
-    /// The shortage in thirty equal seconds on two cores.
+    /// Returns the shortage in thirty identical samples of one second each, on two cores.
     fn shortage(stalled: Duration, threads: ThreadTimes) -> Option<Shortage> {
         let began = Instant::now();
         let at = |second| began + Duration::from_secs(second);
@@ -210,7 +217,7 @@ mod tests {
             scheduled(300, 600, 600, 600),
             Some(Shortage::Processor(3.0))
         );
-        // Nobody has anything to do, so nobody has lost anything.
+        // No thread has anything to do, so none has lost any time.
         assert_eq!(scheduled(1, 30, 10, 10), None);
     }
 

@@ -16,16 +16,18 @@ use super::errors::{CommonError, ErrorTally};
 use super::fault_times::fault_window;
 use super::followers::LastResponses;
 
-/// The condition without any fault.
+/// The name of the condition in which no fault is active.
 pub const NO_FAULT: &str = "no fault";
 
-/// Slower operations count as this slow.
+/// The upper bound of the latency histogram, in microseconds. Slower operations count as this slow.
 const SLOWEST_US: u64 = 600_000_000;
 
-/// A quicker error is a refusal or a broken connection. Timeouts are hardly ever set lower.
+/// The shortest latency at which an error counts as a timeout. A quicker error is a refusal or a
+/// broken connection, since timeouts are hardly ever set lower.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
-/// Even with each key on three of four nodes, more than this part of the requests goes to a wrong one.
+/// Refusals are usual if more than one in this many requests is refused. Even with each key on
+/// three of four nodes, more than that share goes to a wrong node.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,7 +38,7 @@ pub struct PhaseCounts {
 }
 
 impl PhaseCounts {
-    /// The successful share of the operations that a healthy system would not refuse.
+    /// Returns the successful share of the operations that a healthy system would not refuse.
     pub fn availability(self) -> Option<f64> {
         let total = self.expected.total();
         if total == 0 {
@@ -59,7 +61,7 @@ struct OpStats {
     errors: ErrorTally,
 }
 
-/// The answers to the operations that were sent to a node.
+/// The responses to the operations that were sent to a node.
 #[derive(Clone, Debug, Default)]
 pub struct NodeOutcomes {
     pub successes: u64,
@@ -67,6 +69,7 @@ pub struct NodeOutcomes {
     pub last_error: String,
 }
 
+/// Counts a run's operations by node, name, phase and active fault, and tracks the outages.
 #[derive(Default)]
 pub struct LoadMeter {
     by_node: BTreeMap<NodeNumber, NodeOutcomes>,
@@ -75,7 +78,7 @@ pub struct LoadMeter {
     by_phase: BTreeMap<Phase, PhaseCounts>,
     by_condition: BTreeMap<String, PhaseCounts>,
     pub all: OpCounts,
-    /// The operations that were given up: by their client, or after a while by the system.
+    /// The number of operations that timed out, in their client or in the system.
     pub timeouts: u64,
     /// The operations before the first fault that a healthy node with their key would accept.
     before_faults: OpCounts,
@@ -83,7 +86,7 @@ pub struct LoadMeter {
     /// The times in which the commands of a script, or its late nodes, may have kept the system from serving.
     pub interventions: Vec<Range<Duration>>,
     outages: OutageLog,
-    /// These three cover only the load.
+    /// The outages of reads. This field and the next two cover only the load.
     pub read_outages: OutageLog,
     pub write_outages: OutageLog,
     pub load_writes: u64,
@@ -92,12 +95,12 @@ pub struct LoadMeter {
 pub struct OpSample<'a> {
     pub f: &'a str,
     pub is_write: bool,
-    /// Whether a healthy system may refuse it.
+    /// True if a healthy system may refuse the operation.
     pub refusable: bool,
     pub phase: Phase,
-    /// The faults that were active at its invocation.
+    /// The faults that were active when the operation was invoked.
     pub conditions: &'a [String],
-    /// When it completed, since the run began.
+    /// The time of completion, since the run began.
     pub at: Duration,
     pub latency: Duration,
     pub completion: &'a Completion,
@@ -148,6 +151,7 @@ impl LoadMeter {
         self.record_service_of_kind(sample);
     }
 
+    /// Updates the outages of the whole cluster.
     fn record_service(&mut self, sample: &OpSample<'_>) {
         let asked = sample.at.saturating_sub(sample.latency);
         if sample.phase != Phase::FinalReads {
@@ -159,7 +163,8 @@ impl LoadMeter {
             return;
         }
 
-        // Only the nodes that fail are still asked, so this says nothing about the cluster.
+        // In the final reads, only failing nodes are asked again, so a failure says nothing about
+        // the cluster.
         if sample.phase == Phase::FinalReads {
             return;
         }
@@ -170,7 +175,8 @@ impl LoadMeter {
         }
     }
 
-    /// One kind may be down for long while the other one works.
+    /// Updates the outages of reads or of writes. One kind may be down for long while the other
+    /// works.
     fn record_service_of_kind(&mut self, sample: &OpSample<'_>) {
         let outages = if sample.is_write {
             &mut self.write_outages
@@ -179,7 +185,8 @@ impl LoadMeter {
         };
         let asked = sample.at.saturating_sub(sample.latency);
 
-        // An operation of the load may end after it.
+        // An operation of the load may end in a later phase, so this comes before the check of the
+        // phase.
         outages.record_wait(asked);
         if sample.phase != Phase::Load {
             return;
@@ -193,7 +200,8 @@ impl LoadMeter {
         }
     }
 
-    /// Learns that the clients have not been sending requests.
+    /// Records that the clients have not been sending requests, so that the pause is not counted as
+    /// an outage.
     pub fn note_pause(&mut self) {
         for outages in [
             &mut self.outages,
@@ -204,23 +212,24 @@ impl LoadMeter {
         }
     }
 
-    /// The most frequent error of the operations with this name.
+    /// Returns the most frequent error of the operations with this name.
     pub fn common_error(&self, f: &str) -> Option<CommonError> {
         self.by_f.get(f)?.errors.most_frequent().cloned()
     }
 
-    /// The median latency of the slowest kind of operation.
+    /// Returns the median latency of the slowest kind of operation.
     pub fn usual_latency(&self) -> Duration {
         let latencies = self.by_f.values().map(|stats| &stats.ok_latency_us);
         let medians = latencies.map(|all| all.value_at_quantile(0.5));
         Duration::from_micros(medians.max().unwrap_or(0))
     }
 
-    /// The longest outage, including one that has not ended.
+    /// Returns the longest outage, including one that has not ended.
     pub fn longest_without_ok(&self) -> Duration {
         self.outages.longest()
     }
 
+    /// Adds the longest outage during each effective fault to its evidence.
     pub fn add_outages_to(&self, reports: &mut [FaultReport]) {
         for report in reports.iter_mut().filter(|report| report.effective) {
             let window = fault_window(report);
@@ -230,7 +239,7 @@ impl LoadMeter {
         }
     }
 
-    /// The outages of a load that lasts until now, as far as they are within it.
+    /// Returns the outages of a load that lasts until now, cut to the span of the load.
     pub fn outages_in(&self, load: Range<Duration>) -> Vec<Range<Duration>> {
         let ended = self.outages.ended().iter().copied();
         let open = (self.outages.open_since().unwrap_or(load.start), load.end);
@@ -255,7 +264,7 @@ impl LoadMeter {
         }
     }
 
-    /// Whether nodes have refused many requests without any fault, as shards and standbys do.
+    /// Returns whether nodes refused many requests without any fault, as shards and standbys do.
     pub fn are_refusals_usual(&self) -> bool {
         REFUSALS_DIVISOR * self.before_faults.fail > self.before_faults.total()
     }
@@ -284,6 +293,7 @@ impl LoadMeter {
         self.by_phase.get(&phase).copied().unwrap_or_default()
     }
 
+    /// Returns the names of up to `most` operations, those with the most successes first.
     pub fn most_frequent(&self, most: usize) -> Vec<String> {
         let some = self.by_f.iter().filter(|(_, it)| it.counts.ok > 0);
         let mut some: Vec<(u64, &String)> = some.map(|(f, it)| (it.counts.ok, f)).collect();
@@ -334,11 +344,11 @@ mod tests {
         assert_eq!(meter.phase(Phase::Load).counts, expected);
         assert_eq!(meter.by_fault()[0].counts, expected);
         assert_eq!(meter.phase(Phase::Load).availability(), Some(2.0 / 3.0));
-        // From when the next one was asked.
+        // The outage counts from the invocation of the next operation.
         assert_eq!(meter.longest_without_ok(), Duration::from_millis(79));
         count(&mut meter, 5000, Completion::Ok(Value::Null));
         assert_eq!(meter.longest_without_ok(), Duration::from_millis(79));
-        // One that never ends counts as well.
+        // An outage that never ends counts as well.
         for at_ms in [5204, 5500, 6200] {
             count(&mut meter, at_ms, Completion::Info("timeout".to_owned()));
         }
@@ -408,7 +418,7 @@ mod tests {
             outages_ms(2000, 9000),
             [(2000, 3000), (5000, 5500), (5500, 9000)]
         );
-        // No operation had taken effect before the longest one.
+        // No operation had taken effect before the longest outage.
         assert_eq!(meter.longest_without_ok(), Duration::from_millis(2000));
     }
 }

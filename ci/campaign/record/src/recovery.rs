@@ -1,5 +1,6 @@
-//! The one rule for recovery: in any stretch without a fault that is longer than the limit, each kind of
-//! operation works, at each node that served it before.
+//! The rule for recovery: in any *stretch* without a fault that is longer than the limit, each kind
+//! of operation must work at each node that served it before. A *debt* is one such demand that is
+//! still open, and a *lapse* is a debt that outlasts the limit.
 //!
 //! ```text
 //!   fault ──┤ a stretch begins
@@ -8,12 +9,13 @@
 //!                  ├──────────────── limit ───────────────┤
 //! ```
 //!
-//! It sees only requests, responses and faults, so it cannot know who has chosen the faults. Where nodes
-//! refused a kind before the first fault, as followers and shards do, roles may move. There each node must
-//! respond, and one must serve.
+//! The rule sees only requests, responses and faults, so it does not depend on how the faults were
+//! chosen. If nodes refused a kind before the first fault, as followers and shards do, roles may
+//! move. In that case each node must respond, and one must serve.
 //!
-//! So the same rule holds between rounds, in a timed schedule, while a minority is down, in the final
-//! reads and in the control run. A node is compared with its behaviour before the first fault.
+//! The same rule therefore holds between rounds, in a timed schedule, while a minority is down, in
+//! the final reads and in the control run. A node is compared with its *baseline*, its behaviour
+//! before the first fault.
 
 mod account;
 mod debt;
@@ -28,36 +30,42 @@ use tribunal_nemesis::Node;
 use self::account::{Account, Baseline, Streak};
 pub use self::debt::{Debt, Lapse, OperationKind};
 
-/// A request that nobody has sent in this time is not waited for.
+/// The time for which a wait expects a request. If no client sends it by then, the wait goes on
+/// without it.
 const REQUEST_WITHIN: Duration = Duration::from_secs(2);
 
-/// At the usual rate, a client that has failed tries again within this time.
+/// The time within which a client tries again after a failure, at the usual rate.
 const RETRY_WITHIN: Duration = Duration::from_millis(300);
 
-/// An operation is rare below this part of all requests. A `cas` has about a fifth.
+/// An operation is rare if it makes up less than one in this many requests. A `cas` makes up about
+/// a fifth.
 const RARE_DIVISOR: u64 = 16;
 
-/// A node that begins to serve later than this after the first one has rather taken over its role.
+/// The time after the cluster's first success in which a node may still be joining. A node that
+/// begins to serve later has more likely taken over a role.
 const JOINS_WITHIN: Duration = Duration::from_secs(3);
 
-/// Failures that are further apart than this part of the limit are no outage: nobody asked in between.
+/// The limit divided by this number is the longest gap between failures of one outage. A longer gap
+/// means that no client asked in between.
 const IDLE_DIVISOR: u32 = 3;
 
 /// The facts of a run that the rule depends on.
 #[derive(Clone)]
 pub struct RecoveryTerms {
-    /// The nodes with clients are those from 1 to this one.
+    /// The number of nodes with clients. They are numbered from 1.
     pub nodes: Node,
     pub limit: Duration,
-    /// A restart may be allowed more time.
+    /// The limit once there has been a fault. A restart may be allowed more time.
     pub limit_after_faults: Duration,
-    /// Whether the manifest lets any node refuse while another one serves.
+    /// True if the manifest lets any node refuse while another one serves.
     pub has_standbys: bool,
-    /// Whether a node can send its clients to another one, and so needs no refusals for its role.
+    /// True if a node can redirect its clients to another node, and so need not refuse them because
+    /// of its role.
     pub can_redirect: bool,
-    /// Whether every node gets a write soon. Clients may be too few for that, or follow redirects.
+    /// True if every node gets a write soon. The clients may be too few for that, or may follow
+    /// redirects.
     pub has_writers_everywhere: bool,
-    /// The kind of the workload's probe, which is a read if it has any.
+    /// The kind of the workload's probe, which is a read if the workload has reads.
     pub probe: OperationKind,
 }
 
@@ -66,17 +74,18 @@ pub struct RecoveryTerms {
 pub struct Absence {
     pub away: Vec<Node>,
     pub limit: Duration,
-    /// Whether a remaining node may send its clients to another one.
+    /// True if a remaining node may send its clients to another node.
     pub may_refuse: bool,
-    /// The names of the operations that must work. A rare one may be right to need every node.
+    /// The names of the operations that must work. A rare operation may legitimately need every
+    /// node.
     pub operations: Vec<String>,
 }
 
 #[derive(Clone, Copy)]
 pub enum Response<'a> {
     Served,
-    /// A healthy no, as to a `cas` that expects another value. The operation works, but has read or
-    /// written nothing.
+    /// A refusal by a healthy system, as of a `cas` that expects another value. The operation
+    /// works, but has read or written nothing.
     Declined,
     /// An error that came before any timeout.
     Refused(&'a str),
@@ -90,14 +99,15 @@ pub struct Request {
     number: u64,
 }
 
-/// The beginning of a wait for the recovery. Only later requests end it.
+/// The beginning of a wait for recovery. Only requests sent after it can end the wait.
 #[derive(Clone, Copy)]
 pub struct WaitStart {
     first_request: u64,
     at: Duration,
 }
 
-/// All times count from the beginning of the history.
+/// Applies the rule for recovery to the requests, responses and faults of a run. All times count
+/// from the beginning of the history.
 pub struct RecoveryRule {
     terms: RecoveryTerms,
     accounts: BTreeMap<OperationKind, BTreeMap<Node, Account>>,
@@ -163,20 +173,21 @@ impl RecoveryRule {
         }
     }
 
-    /// While it is set, the rule holds for the remaining nodes, as if there were no fault.
+    /// Sets or clears a fault that the system must serve through. While it is set, the rule holds
+    /// for the remaining nodes as if there were no fault.
     pub fn set_absence(&mut self, absence: Option<Absence>) {
         self.absence = absence;
         self.begin_stretch();
     }
 
-    /// Gives the system its whole limit again.
+    /// Begins a new stretch, which gives the system its whole limit again.
     pub fn begin_stretch(&mut self) {
         for account in self.accounts.values_mut().flat_map(BTreeMap::values_mut) {
             account.restart(self.next_request);
         }
     }
 
-    /// An operation is a read or a write, and also counts under its name.
+    /// Records a request. It counts as a read or a write, and also under its own name.
     pub fn note_request(&mut self, node: Node, f: &str, is_write: bool, at: Duration) -> Request {
         let named = OperationKind::Named(f.to_owned());
         self.add_request(node, vec![OperationKind::of(is_write), named], at)
@@ -203,6 +214,7 @@ impl RecoveryRule {
     }
 
     pub fn note_response(&mut self, request: &Request, response: Response<'_>, at: Duration) {
+        // Responses under a fault count neither for nor against the system.
         if !self.is_in_stretch() {
             return;
         }
@@ -213,6 +225,7 @@ impl RecoveryRule {
 
         let (next_request, is_baseline) = (self.next_request, !self.has_had_fault);
         for kind in &request.kinds {
+            // A declined operation works under its own name, but is no successful read or write.
             let response = match response {
                 Response::Declined if kind.is_named() => Response::Served,
                 other => other,
@@ -225,7 +238,8 @@ impl RecoveryRule {
         }
     }
 
-    /// A node that was still joining its cluster has not shown its habits until its first success.
+    /// Records a success. A node's first success resets its baseline if the node may have been
+    /// joining its cluster until then.
     fn note_success_of(&mut self, node: Node, at: Duration) {
         let first = *self.first_success.get_or_insert(at);
         if self.joined.insert(node) && !self.has_had_fault && at < first + JOINS_WITHIN {
@@ -241,7 +255,8 @@ impl RecoveryRule {
 
     /// Applies the rule, and keeps its first lapse.
     pub fn apply(&mut self, now: Duration) {
-        // The debts of one outage begin a moment apart, and the broadest says the most.
+        // The debts of one outage begin a moment apart, and the broadest describes it best. So a
+        // broad debt that is close to the limit holds back a narrower one that has reached it.
         let limit = self.limit();
         let mut debts = self.debts(now).into_iter();
         let broadest = debts.find(|it| it.is_beyond_chance() && it.age() >= limit * 3 / 4);
@@ -269,13 +284,17 @@ impl RecoveryRule {
         }
     }
 
-    /// The debts that are worth more waiting: those that keep failing, and those that may be tried soon.
+    /// Returns the debts that are worth waiting for: those that keep failing, and those that may be
+    /// tried soon.
     pub fn awaited(&self, start: WaitStart, now: Duration) -> Vec<Debt> {
         let mut debts = self.debts(now);
         debts.retain(|debt| {
-            // A node that only refuses has resting clients, which take long to try every operation.
+            // The clients of a node that only refuses pause between requests, and take long to try
+            // every operation.
             let is_usual = self.is_frequent(&debt.kind)
                 && !(debt.kind.is_named() && debt.node.is_some() && self.has_roles());
+            // Keep a debt if no request since the start of the wait has paid it. `None` is less
+            // than any `Some`.
             debt.last_paid < Some(start.first_request)
                 && (is_usual || debt.is_suspicious() || self.absence.is_some())
                 && now < self.next_try_by(debt, start)
@@ -283,7 +302,8 @@ impl RecoveryRule {
         debts
     }
 
-    /// A rare operation would hold up every round, so it is waited for only if it has been failing.
+    /// Returns whether a kind was frequent before the faults. A rare operation would hold up every
+    /// round, so it is waited for only if it has been failing.
     fn is_frequent(&self, kind: &OperationKind) -> bool {
         let [own, reads, writes] =
             [kind, &OperationKind::Read, &OperationKind::Write].map(|kind| {
@@ -294,6 +314,7 @@ impl RecoveryRule {
         !kind.is_named() || RARE_DIVISOR * own >= reads + writes
     }
 
+    /// Returns the time until which another request for this debt can be expected.
     fn next_try_by(&self, debt: &Debt, start: WaitStart) -> Duration {
         let has_client = self.terms.has_writers_everywhere
             || debt.node.is_none()
@@ -307,7 +328,7 @@ impl RecoveryRule {
         }
     }
 
-    /// The nodes at which a probe could end this wait.
+    /// Returns the nodes at which a probe could end this wait.
     pub fn nodes_to_probe(&self, start: WaitStart, now: Duration) -> BTreeSet<Node> {
         let mut nodes = BTreeSet::new();
         for debt in self.awaited(start, now) {
@@ -318,11 +339,13 @@ impl RecoveryRule {
         nodes
     }
 
-    /// All that the system owes now, the broadest first. Under a fault, that is nothing.
+    /// Returns all current debts, the broadest first. Under a fault, there are none.
     pub fn debts(&self, now: Duration) -> Vec<Debt> {
         let mut debts = Vec::new();
         if self.is_in_stretch() {
             for kind in self.accounts.keys() {
+                // While nodes are away, a named operation is owed only if it is listed, and by any
+                // node.
                 if let (Some(absence), OperationKind::Named(name)) = (&self.absence, kind) {
                     if absence.operations.contains(name) {
                         debts.extend(self.debt_of_cluster(kind, now));
@@ -336,13 +359,13 @@ impl RecoveryRule {
         debts
     }
 
-    /// Some node must serve this kind, if one ever did.
+    /// Returns the debt of the whole cluster: some node must serve this kind, if any node ever did.
     fn debt_of_cluster(&self, kind: &OperationKind, now: Duration) -> Option<Debt> {
         if !self.has_served(kind) {
             return None;
         }
 
-        // If roles move, the one node that nobody has asked may be the one that serves.
+        // If roles move, the one node that no client has asked may be the one that serves.
         let by_node = &self.accounts[kind];
         let may_any_serve =
             self.has_roles() || by_node.values().any(|it| it.baseline.has_only_refused());
@@ -350,7 +373,8 @@ impl RecoveryRule {
         let mut streaks = Vec::new();
         for node in self.present_nodes() {
             match by_node.get(&node) {
-                // Its clients may be gone, and no probe stands in for them.
+                // Skip a node that has had no request for a while. Its clients may be gone, and no
+                // probe replaces them.
                 Some(account)
                     if !may_any_serve
                         && *kind != self.terms.probe
@@ -365,8 +389,11 @@ impl RecoveryRule {
         Some(self.debt(kind, None, &streaks, now))
     }
 
+    /// Returns the debt of each node. A node that may refuse owes only a response, and any other
+    /// node owes a success.
     fn debts_of_nodes(&self, kind: &OperationKind, now: Duration) -> Vec<Debt> {
-        // Nothing shows how the nodes that do not lead treat this kind.
+        // With responses from only one node, nothing shows how the nodes that do not lead treat
+        // this kind.
         if *kind != self.terms.probe && self.count_responding(kind) < 2 {
             return Vec::new();
         }
@@ -403,7 +430,8 @@ impl RecoveryRule {
         )
     }
 
-    /// Whether a healthy node may refuse even a probe, as a follower, a standby or a shard does.
+    /// Returns whether a healthy node may refuse even a probe, as a follower, a standby or a shard
+    /// does.
     pub fn has_roles(&self) -> bool {
         let RecoveryTerms {
             probe,
@@ -411,6 +439,7 @@ impl RecoveryRule {
             has_standbys,
             ..
         } = &self.terms;
+        // If fewer than two nodes responded before the faults, roles cannot be ruled out.
         let is_unseen = self.count_responding(probe) < 2;
         *nodes > 1 && (*has_standbys || is_unseen || !self.is_served_everywhere(probe))
     }
@@ -419,7 +448,8 @@ impl RecoveryRule {
         self.accounts_of(kind).any(Account::has_served)
     }
 
-    /// Whether a node has responded to a request of that kind while no fault was in place.
+    /// Returns whether a node has responded to a request of the probe's kind while no fault was in
+    /// place.
     pub fn has_answered_probe(&self, node: Node) -> bool {
         let account = self
             .accounts
@@ -429,7 +459,8 @@ impl RecoveryRule {
     }
 
     fn is_served_everywhere(&self, kind: &OperationKind) -> bool {
-        // Nodes that could redirect, and each serve some probes, are only busy when they refuse one.
+        // If nodes can redirect and each serves some probes, a refused probe only means that a node
+        // is busy.
         if self.terms.can_redirect && *kind == self.terms.probe {
             return !self.baselines(kind).any(Baseline::has_only_refused);
         }
@@ -464,6 +495,8 @@ impl RecoveryRule {
         (1..=self.terms.nodes).filter(|node| !away.contains(node))
     }
 
+    /// Returns whether the rule applies: no fault is open, or the system must serve through the
+    /// fault.
     fn is_in_stretch(&self) -> bool {
         self.open_faults.is_empty() || self.absence.is_some()
     }

@@ -11,17 +11,18 @@ use super::executions::{Execution, TestStage};
 
 pub struct TestRecord {
     pub plan: Arc<TestPlan>,
-    /// In the order of their ends.
+    /// The executions, in the order in which they ended.
     pub executions: Vec<Execution>,
-    /// Whether no `finally_` command could run, because an execution before it was killed.
+    /// True if no `finally_` command could run, because an earlier execution was killed.
     pub has_skipped_finally: bool,
-    /// Whether a command is told a path in the run's folder, where the nodes have their files.
+    /// True if a command is given a path in the run's folder, where the nodes have their files.
     pub knows_node_files: bool,
     pub after_heal: AfterHeal,
 }
 
 impl TestRecord {
-    /// Whether this failure is that of an ordinary suite which has not passed again after the heal.
+    /// Returns whether this failure is that of an ordinary suite which has not passed again after
+    /// the heal.
     pub fn is_missed_recovery(&self, failed: &Execution) -> bool {
         let is_suite = self
             .plan
@@ -34,9 +35,10 @@ impl TestRecord {
 /// The observations of the last phase.
 #[derive(Clone, Default)]
 pub struct AfterHeal {
-    /// `None` if the run ended before, a workload used the nodes too, or the tests ran in containers.
+    /// The evidence that the tests reached a node. `None` if the run ended earlier, a workload used
+    /// the nodes too, or the tests ran in containers.
     pub contact: Option<Arc<ContactEvidence>>,
-    /// Whether the later faults were left out, because the suite did not pass again after a heal.
+    /// True if the later faults were left out, because the suite did not pass again after a heal.
     pub has_stopped_faults: bool,
     /// The nodes that ended during the last command of a template, and how.
     pub ended_nodes: Vec<(Node, Exit)>,

@@ -3,7 +3,7 @@
 use serde_json::json;
 use tribunal_nemesis::FaultReport;
 
-/// A fault on n2 that took effect, and was healed.
+/// Returns the report of a fault on n2 that took effect, and was healed.
 pub fn report(id: u64, fault: &str) -> FaultReport {
     let report = json!({
         "id": id, "fault": fault, "shape": null, "targets": ["n2"], "outcome": "installed",

@@ -1,4 +1,4 @@
-//! When a run, its history and each of its phases began.
+//! The times at which a run, its history and each of its phases began.
 
 use std::ops::{Range, RangeInclusive};
 use std::time::Instant;
@@ -7,11 +7,11 @@ use tribunal_report::phase::Phase;
 
 #[derive(Clone)]
 pub struct Timeline {
-    /// The beginning of the run for the user, who also waited for its preparation.
+    /// The beginning of the run as the user sees it, including its preparation.
     pub began: Instant,
     /// The beginning of the history. Events and faults count their times from here.
     pub origin: Instant,
-    /// With the beginning of each. The last one lasts until now.
+    /// Each phase with its beginning. The last phase lasts until now.
     phases: Vec<(Phase, Instant)>,
 }
 
@@ -43,8 +43,8 @@ impl Timeline {
         with_ends.map(|(&(phase, began), end)| (phase, began..end))
     }
 
-    /// From the beginning of the first of these phases until the end of the last. `None` if the run
-    /// had none of them.
+    /// Returns the span from the beginning of the first of these phases until the end of the last.
+    /// `None` if the run had none of them.
     pub fn time_of(&self, wanted: RangeInclusive<Phase>) -> Option<Range<Instant>> {
         let phases = self.phases().filter(|(phase, _)| wanted.contains(phase));
         let times = phases.map(|(_, time)| time);

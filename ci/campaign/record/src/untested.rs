@@ -1,5 +1,5 @@
-//! What a load has not tested so far. While any of it is left, the load goes on. If it is still left
-//! in the end, the verdict is unknown.
+//! Finds the operations, nodes and faults that a load has not tested so far. The load goes on while
+//! any are left. If some are still left in the end, the verdict is unknown.
 
 use std::collections::BTreeSet;
 
@@ -14,10 +14,10 @@ use super::fault_times::faults_during;
 use super::meter::LoadMeter;
 use super::test_record::TestRecord;
 
-/// The kinds of operation that have never taken effect.
+/// Returns the kinds of operation that have never taken effect.
 pub fn operations_without_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<String> {
     let operations = meter.by_operation();
-    // Only the user's clients know which operations they draw.
+    // Only the user's clients know which operations they generate, so go by those that were sent.
     if load.workload.has_own_operations() {
         let failing = operations.into_iter().filter(|it| it.counts.ok == 0);
         return failing.map(|it| it.f).collect();
@@ -28,8 +28,9 @@ pub fn operations_without_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<Stri
     missing.map(str::to_owned).collect()
 }
 
-/// The nodes of a third-party system that have answered with nothing but errors, except followers.
-/// Clients of built-in systems follow redirects, so the final reads find such a node.
+/// Returns the nodes of a third-party system that have responded only with errors, except
+/// followers. Clients of built-in systems follow redirects, so there the final reads find such a
+/// node.
 pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMeter) -> Vec<Node> {
     if !must_every_node_serve(info, workload) {
         return Vec::new();
@@ -43,7 +44,7 @@ pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMet
     failing.map(|(node, _)| *node).collect()
 }
 
-/// Whether this is a third-party system that has no standbys, as far as anybody has said.
+/// Returns whether this is a third-party system for which no standbys are declared.
 pub fn must_every_node_serve(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
     let Some(service) = info.client_service() else {
         return false;
@@ -52,8 +53,8 @@ pub fn must_every_node_serve(info: &SystemInfo, workload: &WorkloadInfo) -> bool
     !service.has_standbys && !workload.has_only_tests() && !with_standbys.contains(&workload.name)
 }
 
-/// The faults under which an operation could have taken effect, if none took effect under any.
-/// For tests without a workload, see [`faults_without_result`].
+/// Returns the faults under which an operation could have taken effect, if none took effect under
+/// any fault. For tests without a workload, see [`faults_without_result`].
 pub fn untested_faults<'a>(
     system: &SystemPlan,
     exposure: &FaultExposure,
@@ -68,8 +69,9 @@ pub fn untested_faults<'a>(
         .collect()
 }
 
-/// The faults that executions of the user's tests met, if none of these executions has a result.
-/// One that is still running is left out: it may have its result after the heal.
+/// Returns the faults that executions of the user's tests met, if none of these executions has a
+/// result. An execution that is still running is left out, since it may have its result after the
+/// heal.
 pub fn faults_without_result<'a>(
     system: &SystemPlan,
     tests: &TestRecord,
@@ -89,8 +91,8 @@ pub fn faults_without_result<'a>(
         .collect()
 }
 
-/// Whether clients can hope for an answer while this fault lasts. Otherwise it tests only what
-/// comes after it, as the kill of a single node does.
+/// Returns whether clients can expect a response while this fault lasts. Otherwise the fault tests
+/// only the recovery, as the kill of a single node does.
 fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
     let is_promised = || system.serves_without(&nodes_hit(fault));
     leaves_majority(system, fault)
@@ -98,14 +100,15 @@ fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
         && !needs_every_node(system)
 }
 
-/// Whether a user's protocol promises to serve only while all its nodes are up and connected.
+/// Returns whether a user's protocol promises to serve only while all its nodes are up and
+/// connected.
 fn needs_every_node(system: &SystemPlan) -> bool {
     let can_do_without = |node| system.serves_without(&[node]);
     system.info.is_users_protocol() && !(1..=system.nodes).any(can_do_without)
 }
 
-/// The faults under which a success shows that a run has tested something. Most holds last only for
-/// milliseconds, so held links count only in a run without other faults.
+/// Returns the faults under which a success shows that a run has tested something. Most holds last
+/// only for milliseconds, so held links count only in a run without other faults.
 fn telling_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
     let effective = faults.iter().filter(|it| it.effective).cloned();
     let (holds, others): (Vec<_>, Vec<_>) =
@@ -113,7 +116,7 @@ fn telling_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
     if others.is_empty() { holds } else { others }
 }
 
-/// Whether this fault lasts for a time in which most nodes run.
+/// Returns whether this fault lasts for a while, during which most nodes run.
 fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
     // Among several services, any single node may be one that all others need.
     let hit = nodes_hit(fault);
@@ -124,7 +127,7 @@ fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
     match fault.fault.info().strikes {
         // A request to the cluster may be over before the next operation.
         FaultScope::Cluster => false,
-        // It cannot be repeated for longer.
+        // An upgrade cannot be repeated to make it last longer.
         _ if fault.fault == FaultKind::Upgrade => false,
         FaultScope::Links | FaultScope::Packets => true,
         _ => 2 * hit.len() < usize::from(system.nodes),
@@ -152,7 +155,7 @@ mod tests {
             ("raft", 1, "pause", &["n1"], false),
             ("raft", 3, "partition", &["n1", "n2"], true),
             ("raft", 3, "compact", &["n1"], false),
-            // Its contract does not say that it serves without a node.
+            // The contract of postgres does not say that it serves without a node.
             ("postgres", 3, "kill", &["n1"], false),
             ("postgres", 3, "pause", &["n1"], true),
         ] {

@@ -1,4 +1,5 @@
-//! The time in which the cluster served during the load, and whether faults explain the rest.
+//! Measures the time in which the cluster served during the load, and decides whether faults
+//! explain its outages.
 //!
 //! A fault explains an outage from its beginning until the cluster has had time to recover from it.
 
@@ -12,17 +13,19 @@ use tribunal_terminal::units::Time;
 use super::fault_times::fault_window;
 use super::meter::LoadMeter;
 
-/// A load in which the cluster serves this long is never too thin. It is half of a default load.
+/// The time of service that is enough for any load. It is half of a default load.
 const SERVED_ENOUGH: Duration = Duration::from_secs(10);
 
 /// Most systems elect a leader and serve again within this time.
 const RECOVERY_USUAL: Duration = Duration::from_secs(5);
 
-/// A shorter outage needs no explanation: a collection of garbage or a slow sync takes as long.
+/// The shortest outage that needs an explanation. A garbage collection or a slow sync can cause a
+/// shorter one.
 const UNEXPLAINED_MIN: Duration = Duration::from_secs(1);
 
-/// Nor does one that slow clients or slow operations can cause: this many of the mean gaps between
-/// two requests, and then this many of the slowest operations in a row.
+/// Slow clients and slow operations also cause outages that need no explanation. Such an outage may
+/// last `REQUEST_GAPS` mean gaps between requests, plus `SLOW_OPERATIONS` of the slowest
+/// operations.
 const REQUEST_GAPS: u32 = 10;
 const SLOW_OPERATIONS: u32 = 3;
 
@@ -35,17 +38,17 @@ pub struct LoadUptime {
     pub load: Duration,
     /// The lengths of the outages that met a fault, or that lack an explanation.
     pub outages: Vec<Duration>,
-    /// The parts of these that no fault explains.
+    /// The parts of the outages that no fault explains.
     pub unexplained: Vec<Span>,
     /// The least time in which the cluster must serve.
     pub needed: Duration,
-    /// The `--recovery` that would help. `None` if a schedule sets the times of the faults.
+    /// A value of `--recovery` that would help. `None` if a schedule sets the times of the faults.
     pub better_recovery: Option<Time>,
 }
 
-/// The rule that tells which outages need an explanation, and which have one.
+/// The rule that decides which outages need an explanation, and which have one.
 pub struct OutageCauses {
-    /// From the beginning of each fault until its heal, in the order of their beginnings.
+    /// The span of each fault from its beginning until its heal, in the order of their beginnings.
     pub faults: Vec<Span>,
     pub recovery: Duration,
     /// The shortest time that needs an explanation.
@@ -65,11 +68,12 @@ impl LoadUptime {
             return LoadUptime::without_outages(length(&load));
         }
 
-        // Whoever sets the time may want a short run with many faults.
+        // The cluster must serve for half of the time, or a quarter if the user set it. That user
+        // may want a short run with many faults.
         let divisor = if plan.time.can_grow { 2 } else { 4 };
         let mut planned = plan.time.length.0;
         if plan.load.workload.has_jobs() {
-            // Their load ends with its last fault.
+            // A load of jobs ends with its last fault.
             planned = planned.min(length(&load));
         }
 
@@ -81,7 +85,7 @@ impl LoadUptime {
 
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
-            // A stack serves nothing while its only database is away, and that is as it should be.
+            // A system of several services rightly serves nothing while its only database is away.
             // Paced faults take a cluster down again as soon as it has served.
             let expects_outages = plan.system.info.is_composed() || plan.is_paced();
             if expects_outages && causes.unexplained_part(&outage).is_none() {
@@ -126,6 +130,7 @@ impl OutageCauses {
         faults.extend(meter.interventions.iter().cloned());
         faults.sort_by_key(|span| span.start);
 
+        // The cap of an hour keeps a rate near zero from overflowing the `Duration`.
         let between_requests = Duration::from_secs_f64(plan.load.rate.recip().min(3600.0));
         let usual_gap = REQUEST_GAPS * between_requests + SLOW_OPERATIONS * meter.usual_latency();
         OutageCauses {
@@ -140,12 +145,15 @@ impl OutageCauses {
         faults.any(|fault| outage.start <= fault.end && fault.start < outage.end)
     }
 
+    /// Returns the end of an outage that no fault explains, if that part is long enough to matter.
     fn unexplained_part(&self, outage: &Span) -> Option<Span> {
         if length(outage) < self.unexplained_min {
             return None;
         }
 
-        // A fault explains nothing that began well before it, or that outlasts its aftermath.
+        // Follow the chain of faults from the start of the outage. Each explains it until the
+        // cluster has had time to recover. A fault that begins well after the explained part breaks
+        // the chain.
         let mut explained_until = outage.start;
         for fault in &self.faults {
             if fault.start >= explained_until.saturating_add(self.unexplained_min) {
@@ -163,9 +171,9 @@ impl OutageCauses {
     }
 }
 
-/// How long after a heal the cluster may still be down because of the fault.
+/// Returns how long after a heal the cluster may still be down because of the fault.
 fn time_to_recover(plan: &Plan) -> Duration {
-    // The check between faults has seen to that.
+    // With paced faults, the check between faults has already enforced the limit.
     if plan.is_paced() {
         return plan.recovery_limit();
     }
@@ -177,7 +185,7 @@ fn time_to_recover(plan: &Plan) -> Duration {
         .max(plan.faults.slowest_start())
 }
 
-/// A time to recover that is longer than the campaign's.
+/// Returns a time to recover that is longer than the campaign's, as advice for the user.
 fn better_recovery(plan: &Plan) -> Option<Time> {
     if !plan.faults.is_drawn() {
         return None;

@@ -1,4 +1,5 @@
-//! What one node has done with one kind of operation. Requests are known by their numbers.
+//! The record of one node's responses to one kind of operation, which the rule for recovery keeps.
+//! Requests are identified by their numbers. A *stretch* is a time in which the system must serve.
 
 use std::iter::Sum;
 use std::time::Duration;
@@ -6,10 +7,12 @@ use std::time::Duration;
 use super::Response;
 use crate::uptime::Span;
 
-/// So many first responses show a node's habit. Later ones may already show a failure.
+/// The number of first responses that show a node's normal behaviour. Later ones may already show a
+/// failure.
 const BASELINE_RESPONSES: u64 = 50;
 
-/// Even with each key on three of four nodes, more than this part of the requests goes to a wrong one.
+/// A node is reliable if it refuses at most one in this many requests. Even with each key on three
+/// of four nodes, more than that share goes to a wrong node.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Default)]
@@ -17,12 +20,12 @@ pub struct Account {
     pub baseline: Baseline,
     pub requests_before_faults: u64,
     pub last_request: Duration,
-    /// The requests since the last success, and those since the last response of any sort.
+    /// The requests since the last success, and the requests since the last response of any sort.
     pub unserved: Streak,
     pub unanswered: Streak,
 }
 
-/// The first responses before the first fault.
+/// The counts of a node's first responses before the first fault.
 #[derive(Clone, Copy, Default)]
 pub struct Baseline {
     successes: u64,
@@ -33,13 +36,15 @@ pub struct Baseline {
 #[derive(Default)]
 pub struct Streak {
     first_request: u64,
-    /// From the first request until the last event.
+    /// The span from the first request until the last request or response.
     time: Option<Span>,
+    /// The number of requests that are still waiting for a response.
     open: u64,
     pub requests: u64,
     pub refusals: u64,
     pub last_error: String,
-    /// These two outlast a stretch: the latest request that has succeeded, and the failures since.
+    /// The number of the latest request that succeeded, and the failures since then. Both outlast a
+    /// stretch.
     pub last_success: Option<u64>,
     pub failures: u64,
 }
@@ -81,6 +86,7 @@ impl Account {
                 self.unanswered.add_success(number, next_request);
             }
             Response::Refused(error) => {
+                // A refusal fails to serve the client, but it is a response.
                 self.unserved.add_failure(number, error, true, at);
                 self.unanswered.add_success(number, next_request);
             }
@@ -114,7 +120,7 @@ impl Baseline {
         self.successes == 0 && self.refusals > 0
     }
 
-    /// The chance that a healthy system refuses a request, by Laplace's rule of succession.
+    /// Returns the chance that a healthy system refuses a request, by Laplace's rule of succession.
     pub fn refusal_chance(self) -> f64 {
         (self.refusals + 1) as f64 / (self.responses() + 2) as f64
     }
@@ -130,7 +136,8 @@ impl Sum for Baseline {
 }
 
 impl Streak {
-    /// The time in which all of these have been failing. `None` if one is not, or is no longer tried.
+    /// Returns the span in which all these streaks have been failing. `None` if one of them is not
+    /// failing, or gets no more requests.
     pub fn common_time(streaks: &[&Streak], now: Duration, idle_max: Duration) -> Option<Span> {
         let times = streaks.iter().map(|it| it.time_until(now, idle_max));
         let times: Vec<Span> = times.collect::<Option<_>>()?;
@@ -139,8 +146,11 @@ impl Streak {
         Some(from..until)
     }
 
+    /// Returns the span of the streak, or `None` if it is empty or has been idle for longer than
+    /// `idle_max`.
     fn time_until(&self, now: Duration, idle_max: Duration) -> Option<Span> {
         let time = self.time.clone()?;
+        // A request that is still waiting extends the streak until now.
         if self.open > 0 {
             return Some(time.start..now);
         }
@@ -187,6 +197,7 @@ impl Streak {
     }
 
     fn add_failure(&mut self, number: u64, error: &str, is_refusal: bool, at: Duration) {
+        // The request was sent before this streak began.
         if number < self.first_request {
             return;
         }
@@ -195,7 +206,7 @@ impl Streak {
         self.failures += 1;
         self.refusals += u64::from(is_refusal);
 
-        // A probe that was given up has no words.
+        // A probe that was given up has no error text.
         if !error.is_empty() {
             error.clone_into(&mut self.last_error);
         }

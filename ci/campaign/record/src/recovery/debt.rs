@@ -1,4 +1,5 @@
-//! One thing that the rule for recovery demands, and its violation.
+//! The demands of the rule for recovery. A *debt* is a kind of operation that must work, at one
+//! node or at any node. A *lapse* is a debt that stayed unpaid for longer than the limit.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,17 +9,19 @@ use tribunal_nemesis::{Node, node_name};
 use super::account::{Baseline, Streak};
 use crate::uptime::{Span, length};
 
-/// One request may be lost, and so may the next one on an old connection.
+/// The fewest unanswered requests that rule out bad luck. One request may be lost, and so may the
+/// next one on an old connection.
 const FAILURES_MIN: u64 = 3;
 
-/// A healthy system refuses some requests, such as transactions that conflict. Refusals in a row are a violation only if they
-/// are less likely than this, which a night of runs does not reach.
+/// The probability below which refusals in a row are a violation. A healthy system refuses some
+/// requests, such as transactions that conflict, but a night of runs does not reach this.
 const CHANCE_MAX: f64 = 1e-6;
 
-/// They are worth a wait long before that, because a wait in vain costs only the next success.
+/// The probability below which failures in a row are worth a wait. It is far higher than
+/// `CHANCE_MAX`, because a needless wait lasts only until the next success.
 const SUSPICIOUS_CHANCE: f64 = 0.01;
 
-/// The broadest comes first.
+/// A kind of operation. The broadest kinds sort first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OperationKind {
     Read,
@@ -30,15 +33,16 @@ pub enum OperationKind {
 /// A kind of operation that must work.
 pub struct Debt {
     pub kind: OperationKind,
-    /// `None` if any node will do.
+    /// The node that must serve, or `None` if any node will do.
     pub node: Option<Node>,
     pub(super) failing: Option<Span>,
     /// The number of the latest request that has succeeded.
     pub(super) last_paid: Option<u64>,
-    /// The requests of this stretch since then.
+    /// The numbers of refused and of unanswered requests since the latest success, within the
+    /// current stretch without faults.
     refused: u64,
     unanswered: u64,
-    /// The failures of all stretches since then.
+    /// The number of failures since the latest success, across all stretches.
     failures: u64,
     last_error: String,
     baseline: Baseline,
@@ -51,13 +55,13 @@ pub struct Lapse {
     pub node: Option<Node>,
     pub time: Span,
     pub last_error: String,
-    /// Whether no node served even a probe.
+    /// True if no node served even a probe.
     pub is_total: bool,
-    /// Whether most requests got no response, rather than an error.
+    /// True if most requests got no response, rather than an error.
     pub has_hung: bool,
-    /// Whether the kind nearly always worked before the faults.
+    /// True if this kind of operation nearly always worked before the faults.
     pub was_reliable: bool,
-    /// Whether some nodes were away, under a fault that the system has promised to serve through.
+    /// True if some nodes were away, under a fault that the system has promised to serve through.
     pub is_under_fault: bool,
 }
 
@@ -99,7 +103,7 @@ impl Debt {
         }
     }
 
-    /// How long its requests have been failing.
+    /// Returns how long the debt's requests have been failing.
     pub fn age(&self) -> Duration {
         self.failing.as_ref().map_or(Duration::ZERO, length)
     }
@@ -108,6 +112,7 @@ impl Debt {
         self.node.is_none_or(|own| own == node)
     }
 
+    /// Returns whether the failures are too many to be bad luck.
     pub fn is_beyond_chance(&self) -> bool {
         self.unanswered >= FAILURES_MIN || self.chance_of(self.refused) <= CHANCE_MAX
     }
@@ -116,6 +121,7 @@ impl Debt {
         self.chance_of(self.failures) <= SUSPICIOUS_CHANCE
     }
 
+    /// Returns the probability that a healthy system refuses this many requests in a row.
     fn chance_of(&self, refusals: u64) -> f64 {
         self.baseline.refusal_chance().powf(refusals as f64)
     }
