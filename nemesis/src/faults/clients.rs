@@ -1,4 +1,4 @@
-//! Faults between clients and nodes. The links between the nodes stay as they are.
+//! Defines the faults between clients and nodes. The links between the nodes stay as they are.
 
 use super::*;
 use crate::vocabulary::RequestFilter;
@@ -12,6 +12,7 @@ macro_rules! on_clients {
     };
 }
 
+/// The defaults that all client faults share.
 const CLIENT_FAULT: FaultInfo = FaultInfo {
     strikes: FaultScope::Clients,
     takes_nodes_away: false,
@@ -53,6 +54,7 @@ pub(super) const LOST_ANSWERS: FaultDef = FaultDef {
     ..BASE
 };
 
+/// The options of `late-answers` and `lost-answers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AnswerOptions {
     pub strength: Strength,

@@ -1,4 +1,4 @@
-//! Nodes see a wrong time of day.
+//! Defines the `clock` fault, under which nodes see a wrong time of day.
 
 use super::*;
 
@@ -30,6 +30,7 @@ impl KindOptions for ClockChange {
     }
 
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        // Changes that the options list are used as they are. Only random changes are limited.
         let change = match (&*options.clocks, options.budget.clocks) {
             ([], None) => draw_change(rng),
             ([], Some(most)) => within_limit(draw_change(rng), most, fault.lasts),
@@ -39,10 +40,12 @@ impl KindOptions for ClockChange {
     }
 }
 
-/// Draws a change. Small and large ones are equally likely, up to almost two hours.
+/// Chooses a random change. Small and large changes are equally likely, up to almost two hours.
 fn draw_change(rng: &mut FaultRng) -> ClockChange {
     const DOUBLED: u64 = 14;
+    // The weights of a jump, a drift and a strobe.
     let kind = rng.weighted([3, 1, 1].into_iter());
+    // Choose an order of magnitude first: 200 ms, doubled up to `DOUBLED` times.
     let least = 200 << rng.below(DOUBLED + 1);
     let ms = rng.between(least, 2 * least);
     let is_ahead = rng.below(2) == 0;
@@ -50,12 +53,14 @@ fn draw_change(rng: &mut FaultRng) -> ClockChange {
         (0, true) => ClockChange::Jump(ms as i64),
         (0, false) => ClockChange::Jump(-(ms as i64)),
         (1, true) => ClockChange::Drift(rng.between(50, 900) as i32),
+        // A slow clock loses less than 100 %, so it still runs forwards.
         (1, false) => ClockChange::Drift(-(rng.between(50, 99) as i32)),
         _ => ClockChange::Strobe(ms as u32),
     }
 }
 
-/// The same change, weakened so that the error never exceeds `most`.
+/// Weakens `change` so that the clock's error never exceeds `most` during a fault of length
+/// `lasts`.
 fn within_limit(change: ClockChange, most: Duration, lasts: Duration) -> ClockChange {
     if change.farthest(lasts) <= most {
         return change;
@@ -64,6 +69,7 @@ fn within_limit(change: ClockChange, most: Duration, lasts: Duration) -> ClockCh
     match change {
         ClockChange::Jump(was) => ClockChange::Jump(was.signum() * i64::from(ms)),
         ClockChange::Drift(was) => {
+            // The error of a drift grows with time, so the rate depends on the fault's length.
             let percent = 100 * u128::from(ms) / lasts.as_millis().max(1);
             ClockChange::Drift(was.signum() * percent.max(1) as i32)
         }

@@ -1,4 +1,4 @@
-//! Faults that ask the cluster for a change.
+//! Defines the faults that ask the cluster for a change: of its members, its leader or its logs.
 
 use super::*;
 

@@ -12,6 +12,8 @@ const _: () = {
     }
 };
 
+/// Asserts that the parts of a fault's definition agree with each other and with the lists in
+/// `FaultKind`.
 const fn check(kind: FaultKind) {
     let FaultDef { info, calls, .. } = kind.def();
     assert!(
@@ -32,6 +34,7 @@ const fn check(kind: FaultKind) {
     );
 }
 
+/// Returns whether the fault acts on the nodes themselves, and can hit several at once.
 const fn is_on_nodes(info: &FaultInfo) -> bool {
     let is_elsewhere = matches!(
         info.strikes,

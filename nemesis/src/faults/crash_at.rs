@@ -1,4 +1,4 @@
-//! Nodes that end themselves between two outputs.
+//! Defines the `crash-at` fault, under which a node ends itself between two outputs.
 
 use super::*;
 use crate::vocabulary::{CrashAfter, CrashChoice};
@@ -47,7 +47,8 @@ impl KindOptions for CrashPlace {
     }
 }
 
-/// Draws the place of a crash. Early ones are more likely to be reached in time.
+/// Chooses a random place for a crash. Prefers early places, which are more likely to be reached in
+/// time.
 fn draw_place(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
     const ORDINALS_LOG: u64 = 6;
     let all = CrashChoice::any();
@@ -56,6 +57,7 @@ fn draw_place(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
         false => &options.crash_after,
     };
     let CrashChoice { output, ordinal } = rng.one_of(choices);
+    // The upper bound is a random power of two, which favours small ordinals.
     let most = (1 << rng.below(ORDINALS_LOG)).min(options.crash_within.unwrap_or(u64::MAX));
     let drawn = rng.between(1, most);
     CrashPlace {

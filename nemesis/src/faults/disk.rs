@@ -1,4 +1,4 @@
-//! Faults on the syncs, writes and files of nodes.
+//! Defines the faults on the syncs, writes and files of nodes.
 
 use super::*;
 use crate::vocabulary::{DiskCall, DiskError};
@@ -50,6 +50,7 @@ impl KindOptions for DiskErrorOptions {
     }
 }
 
+/// Returns the kind of call that fails, which is a sync unless the schedule says otherwise.
 fn failing_call(written: &ScheduledFault) -> DiskCall {
     written.call.unwrap_or(DiskCall::Sync)
 }
@@ -113,7 +114,8 @@ pub(super) const POWER_LOSS: FaultDef = FaultDef {
 pub(crate) struct PowerLossOptions {
     /// The kind of call at which the power fails.
     pub call: DiskCall,
-    /// The number of that call, from 1, counted from the start of the fault. With 0, it fails at once.
+    /// The number of the fatal call, from 1, counted from the start of the fault. With 0, the power
+    /// fails at once.
     pub ordinal: u64,
 }
 
@@ -123,7 +125,7 @@ impl KindOptions for PowerLossOptions {
     fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
         let ordinal = written.sync.unwrap_or(1);
 
-        // A power loss at a call needs no other sync.
+        // A fault that waits for a call loses power at that call, so it gets no default `sync`.
         if written.waits_for_call().is_none() {
             written.sync = Some(ordinal);
         }
@@ -133,12 +135,14 @@ impl KindOptions for PowerLossOptions {
 
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, _options: &ScheduleOptions) {
         const SYNCS_LOG: u64 = 5;
+        // The upper bound is a random power of two, which favours early syncs.
         let most = 1 << rng.below(SYNCS_LOG);
         fault.sync = Some(rng.between(1, most));
     }
 }
 
-/// The power fails at the call that the fault has waited for, unless it names a later sync.
+/// Returns the kind of call at which the power fails: the call that the fault has waited for,
+/// unless the fault names a later sync.
 fn fatal_call(written: &ScheduledFault) -> DiskCall {
     match (written.waits_for_call(), written.sync) {
         (Some(awaited), None | Some(1)) => awaited,

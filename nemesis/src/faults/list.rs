@@ -1,4 +1,5 @@
-//! Turns the list of faults into `FaultKind`, `Fault`, and the matches that connect them.
+//! The macro that turns the list of faults in `mod.rs` into `FaultKind`, `Fault`, and the matches
+//! that connect them.
 
 macro_rules! fault_list {
     (
@@ -11,7 +12,7 @@ macro_rules! fault_list {
             /// A kind of fault.
             FaultKind, "a fault", { $($(#[$doc])* $variant = $name,)+ }
             and
-            /// A fault from the system's own description, or a newer built-in one.
+            /// A fault from the system's own description, or a newer built-in fault.
             Own(OwnFault) with [$($constant),+]
         }
 
@@ -73,7 +74,7 @@ macro_rules! fault_list {
         }
 
         impl ScheduledFault {
-            /// Draws the options of its kind, if that has any.
+            /// Chooses random values for the options of this kind of fault, if it has any.
             pub(crate) fn draw_options(&mut self, rng: &mut FaultRng, options: &ScheduleOptions) {
                 match self.fault {
                     $(FaultKind::$variant => { $(<$options>::draw(self, rng, options))? })+

@@ -1,7 +1,8 @@
 //! The list of all faults. A new fault needs:
 //!
 //! 1. a row in the list below, and its arms in `injection`;
-//! 2. a definition in this folder: its description, and a type for its options if it has new ones;
+//! 2. a definition in this folder: the fault's description, and a type for its options if they are
+//!    new;
 //! 3. a function in `injection/` that installs, observes and heals it;
 //! 4. a row in `docs/reference/faults.md`.
 
@@ -19,7 +20,8 @@ use crate::rng::FaultRng;
 use crate::schedule::{ScheduleOptions, ScheduledFault};
 use crate::vocabulary::{ClockChange, CrashPlace, Damage, OwnFault, Strength, Target, words};
 
-/// The summary of a fault that may hit any target: what it does, the targets, and a note.
+/// Builds the summary of a fault that may hit any target: its effect, the targets, and an optional
+/// note.
 macro_rules! summary {
     ($what:literal $(, $note:literal)?) => {
         concat!(
@@ -42,9 +44,9 @@ mod partition;
 mod processes;
 mod strength;
 
-// A row is `Variant(type of its options) = "name" => definition`. A new variant of `FaultKind` would break
-// its users, so a row under `later` names a constant first. Add new rows at the end, because schedules are
-// drawn in this order.
+// A row is `Variant(type of its options) = "name" => definition`. A new variant of `FaultKind`
+// would break its users, so a row under `later` names a constant first. Add new rows at the end,
+// because schedules are generated in this order.
 fault_list! {
     /// SIGKILL, and a later restart with the same data.
     Kill(KillOptions) = "kill" => processes::KILL,
@@ -96,9 +98,9 @@ fault_list! {
     Upgrade = "upgrade" => processes::UPGRADE,
     /// Clients are cut off from nodes.
     ClientCut = "client-cut" => clients::CLIENT_CUT,
-    /// The answers of nodes reach their clients late.
+    /// The responses of nodes reach their clients late.
     LateAnswers(AnswerOptions) = "late-answers" => clients::LATE_ANSWERS,
-    /// Connections are reset in place of an answer.
+    /// Connections are reset in place of a response.
     LostAnswers(AnswerOptions) = "lost-answers" => clients::LOST_ANSWERS,
 
     ; later {
@@ -152,7 +154,7 @@ impl FaultKind {
     ];
 }
 
-/// Installs, observes and heals each fault. The files do not know each other.
+/// Installs, observes and heals each fault. The submodules are independent of each other.
 #[cfg(unix)]
 pub(crate) mod injection {
     use std::time::{Duration, Instant};
@@ -187,7 +189,7 @@ pub(crate) mod injection {
     pub use damage::PUT_BACK;
     pub(crate) use partition::heal::CutClaims;
 
-    /// Carries out a fault on these nodes, from the claim to the check of its heal.
+    /// Runs a fault on `nodes`, from claiming them to verifying the heal.
     pub(crate) fn inject<'a>(
         it: &'a mut Injection,
         fault: Fault,
@@ -230,14 +232,14 @@ pub(crate) mod injection {
         }
     }
 
-    /// Heals a fault again at the end of a run, after its own heal failed. `None` for faults that
-    /// count as healed once their nodes run again.
+    /// Heals a fault again at the end of a run, after its own heal failed. Returns whether that
+    /// succeeded, or `None` for faults that count as healed once their nodes run again.
     pub(crate) async fn heal_again(it: &mut Injection<'_>, nodes: &[Node]) -> Option<bool> {
         use FaultKind::*;
         match it.report.fault {
             Partition => Some(partition::all_links_carry(it).await),
             FewFiles => Some(fd_exhaustion::heal_again(it, nodes).await),
-            // Its commands have been repeated until their time was up.
+            // The membership commands have already been repeated until their time was up.
             Membership if it.cluster().member_changes().is_some() => Some(false),
             FaultKind::HELD_LINKS => None,
             Own(fault) => Some(custom::heal(it, nodes, fault, it.core.limits.settle).await),

@@ -1,5 +1,5 @@
-//! Faults on the packets between some nodes and all others: they are delayed, lost, duplicated,
-//! reordered, slowed down, corrupted or held.
+//! Defines the faults on the packets between some nodes and all others. Packets are delayed, lost,
+//! duplicated, reordered, slowed down, corrupted or held.
 
 use super::*;
 
@@ -48,7 +48,8 @@ pub(super) const CORRUPT: FaultDef = packet_fault(
         receiver's kernel drops them because of the checksum, and TCP sends them again",
 );
 
-/// Proxies can hold a stream without seeing its packets, so it counts as a fault on links.
+/// The `held-links` fault. It counts as a fault on links, because proxies can hold a stream without
+/// seeing its packets.
 pub(super) const HELD_LINKS: FaultDef = FaultDef {
     info: FaultInfo {
         strikes: FaultScope::Links,

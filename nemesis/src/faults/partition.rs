@@ -1,4 +1,5 @@
-//! The links between two groups of nodes are cut.
+//! Defines the `partition` fault, which cuts the links between two groups of nodes, and validates
+//! its options.
 
 use tribunal_adapter::node_names::declared_stack;
 
@@ -41,13 +42,13 @@ pub(crate) struct PartitionOptions {
 /// The links that a partition cuts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CutLinks {
-    /// Those between the targets and all other nodes.
+    /// The links between the targets and all other nodes.
     AroundTargets,
-    /// Those between the two halves that the target connects.
+    /// The links between the two halves that the target connects.
     BesideBridge,
-    /// Those between nodes that are far apart in a ring.
+    /// The links between nodes that are far apart in a ring.
     AcrossRing,
-    /// Those between the ends of each pair.
+    /// The links between the ends of each pair.
     Listed(Vec<NodePair>),
 }
 
@@ -82,10 +83,13 @@ impl KindOptions for PartitionOptions {
         Ok(PartitionOptions { links, cut })
     }
 
-    /// The targets depend on the shape, so the schedule has drawn shape and cut before them.
+    /// Does nothing. The targets depend on the shape, so the schedule has already chosen the shape
+    /// and the cut.
     fn draw(_: &mut ScheduledFault, _: &mut FaultRng, _: &ScheduleOptions) {}
 }
 
+/// Checks that `links` is given exactly for the shape `links`, and that each pair has two different
+/// nodes.
 fn check_links(shape: Shape, links: &[NodePair]) -> Result<(), String> {
     if shape != Shape::Links {
         return Err(format!("expected no `links` in {shape}"));
@@ -98,7 +102,8 @@ fn check_links(shape: Shape, links: &[NodePair]) -> Result<(), String> {
     Ok(())
 }
 
-/// Among several services, a shape describes one of them, so the number of all nodes says little.
+/// Like `check_side`, for a stack of several services. A shape then describes one service, so the
+/// total number of nodes says little.
 fn check_side_in_stack(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), String> {
     match (shape, targets) {
         (Shape::IsolateLeader, Targets::LeaderOf(_)) => Ok(()),
@@ -111,6 +116,7 @@ fn check_side_in_stack(shape: Shape, targets: &Targets, nodes: usize) -> Result<
     }
 }
 
+/// Checks that `targets` is a valid side for `shape` in a cluster of `nodes` nodes.
 fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), String> {
     let Some(sizes) = shape.side_sizes(nodes) else {
         let nodes = plural(nodes as u64, "node");
@@ -123,6 +129,8 @@ fn check_side(shape: Shape, targets: &Targets, nodes: usize) -> Result<(), Strin
     // Either side may be named, even the larger one.
     let is_side = |size: usize| sizes.contains(&size) || sizes.contains(&(nodes - size));
     let (least, most) = (sizes.start(), sizes.end());
+    // Each shape returns early if the targets fit, and otherwise describes the targets that it
+    // expects.
     let expected = match (shape, shape.role()) {
         (_, Some(role)) if *targets == Targets::Role(role) => return Ok(()),
         (_, Some(role)) => format!("\"{role}\" as the target of {shape}"),

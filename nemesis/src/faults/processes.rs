@@ -1,4 +1,4 @@
-//! Faults that end, pause or limit the processes of nodes.
+//! Defines the faults that end, pause or limit the processes of nodes.
 
 use super::*;
 
@@ -26,9 +26,9 @@ pub(super) const KILL: FaultDef = FaultDef {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct KillOptions {
-    /// Whether clients first pause, so that the last acknowledged write is known.
+    /// True if clients first pause, so that the last acknowledged write is known.
     pub is_quiet: bool,
-    /// Whether the other processes of each node stay alive.
+    /// True if only the main process of each node is killed, and its other processes stay alive.
     pub is_main_only: bool,
 }
 
@@ -42,8 +42,10 @@ impl KindOptions for KillOptions {
         })
     }
 
-    /// Some nodes are back before another one can take their place, and some leave processes behind.
+    /// Varies the kills. After a brief kill, the node is back before another node can take its
+    /// place. A kill of only the main process leaves other processes behind.
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
+        // The chances are 1 in 2, 1 in 4 and 1 in 4.
         let [is_quiet, is_main_only, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
         let is_rolling = fault.targets.is_rolling();
 

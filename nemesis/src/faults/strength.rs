@@ -1,4 +1,5 @@
-//! The option of faults that can be weaker or stronger. Each has its own unit and range.
+//! The `strength` option of faults that can be weaker or stronger. Each such fault has its own unit
+//! and range.
 
 use super::*;
 
@@ -9,6 +10,8 @@ impl KindOptions for Strength {
         let kind = written.fault;
         let (least, most) = range_of(kind);
         let is_selective = written.to.is_some() || written.times.is_some();
+        // A filter already selects the responses to hit, so hit all of them. Otherwise take the
+        // middle of the range.
         let default = match least {
             Strength::Percent(_) if is_selective => Strength::Percent(100),
             _ => least.with(least.number().midpoint(most.number())),
@@ -24,7 +27,8 @@ impl KindOptions for Strength {
     }
 
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
-        // Drawing even for a given strength keeps the rest of the schedule the same.
+        // Use a random number even if the strength is given, so that the rest of the schedule stays
+        // the same.
         let (least, most) = range_of(fault.fault);
         let drawn = rng.between(least.number().into(), most.number().into());
 

@@ -1,5 +1,8 @@
-//! Cuts the links between clients and nodes, or delays or loses the answers on them. Among several
-//! services, the clients can be the nodes of another service.
+//! Cuts the links between clients and nodes, or delays or loses the responses on them. Among
+//! several services, the clients can be the nodes of another service.
+//!
+//! A *call* is the link from a caller to the node that responds. An *edge* is a pair of services,
+//! such as `app->db`, and stands for all the calls between them.
 
 use std::collections::BTreeMap;
 
@@ -39,6 +42,7 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault<'_>) 
     }
 
     let nodes = it.claim(nodes)?;
+    // The harness's own polls must not count as the effect of the fault.
     let polls = it.cluster().suspend_polls(&nodes).await;
     let counts = hold(it, &calls_between(&[clients], &nodes), fault).await;
     drop(polls);
@@ -49,6 +53,7 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault<'_>) 
     Ok(are_ready(it, &nodes).await)
 }
 
+/// Injects the fault between two services, and reports the calls that it affected.
 async fn inject_on_edge(
     it: &mut Injection<'_>,
     edge: &ServiceEdge,
@@ -73,8 +78,8 @@ async fn inject_on_edge(
     }
     it.fact(LINKS, Value::Map(affected));
 
-    // Only the links are checked. A caller that stays broken has a bug, and must not pass for a
-    // fault that was not healed. If a link is cut now, another fault did that and will heal it.
+    // Only the links are checked. A caller that stays broken has a bug, which must not be reported
+    // as a failed heal. If a link is cut now, another fault did that and will heal it.
     let links: Vec<Link> = calls.iter().flat_map(|it| [*it, answers_to(*it)]).collect();
     let probes = it.core.probe(&links).await;
     let is_healed = probes.iter().all(|it| it.carried() || it.stopped());
@@ -84,6 +89,7 @@ async fn inject_on_edge(
     Ok(is_healed)
 }
 
+/// Explains why a fault on an edge affected no traffic.
 fn explain_idle_edge(
     network: &dyn Network,
     edge: &ServiceEdge,
@@ -97,6 +103,7 @@ fn explain_idle_edge(
 
     let observed = Vec::from_iter(network.observed_calls().iter().map(|call| call.link));
     let is_used = calls.iter().any(|call| observed.contains(call));
+    // Connections exist only in the opposite direction, so the edge was probably written backwards.
     if !is_used
         && calls
             .iter()
@@ -113,6 +120,7 @@ fn explain_idle_edge(
     })
 }
 
+/// Explains a fault without effect by its request filter, if it has a filter.
 fn explain_no_match(fault: ClientFault<'_>) -> Option<String> {
     let ClientFault::OnAnswers(_, options) = fault else {
         return None;
@@ -123,12 +131,13 @@ fn explain_no_match(fault: ClientFault<'_>) -> Option<String> {
     ))
 }
 
-/// The links on which requests go.
+/// Returns the links that carry requests, from each caller to each callee.
 fn calls_between(callers: &[Node], callees: &[Node]) -> Vec<Link> {
     let of_caller = |&from: &Node| callees.iter().map(move |&to| Link { from, to });
     callers.iter().flat_map(of_caller).collect()
 }
 
+/// Returns the reverse link of `call`, which carries the responses.
 fn answers_to(call: Link) -> Link {
     Link {
         from: call.to,
@@ -136,7 +145,7 @@ fn answers_to(call: Link) -> Link {
     }
 }
 
-/// The links that a fault changes between a caller and a node that answers.
+/// Returns the links that a fault changes between a caller and the node that responds.
 fn links_of(call: Link, fault: ClientFault<'_>) -> Vec<Link> {
     match fault {
         ClientFault::Cut => vec![answers_to(call), call],
@@ -144,7 +153,8 @@ fn links_of(call: Link, fault: ClientFault<'_>) -> Vec<Link> {
     }
 }
 
-/// Installs the fault, and heals it after its time. Returns its effect on each of `calls`.
+/// Installs the fault, and heals it after its time. Returns the number of affected bytes or packets
+/// for each of `calls`.
 async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault<'_>) -> Vec<u64> {
     let network = it.cluster().network();
     let links: Vec<Link> = calls.iter().flat_map(|it| links_of(*it, fault)).collect();
@@ -155,6 +165,7 @@ async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault<'_>) ->
     let of_call = |call: &Link| links_of(*call, fault).into_iter().map(of_link).sum();
     let count = || -> Vec<u64> { calls.iter().map(of_call).collect() };
 
+    // The counters include earlier faults, so only their growth is evidence.
     let before = count();
     if let Err(error) = install(network, &links, fault) {
         it.mark_unsure(error.to_string());
@@ -194,6 +205,7 @@ fn heal(network: &dyn Network, links: &[Link], fault: ClientFault<'_>) {
     }
 }
 
+/// Adds `count` to the report: held bytes for a cut, and otherwise affected responses or packets.
 fn report_effect(it: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
     let ClientFault::OnAnswers(kind, AnswerOptions { filter, .. }) = fault else {
         it.say(format!("{count} bytes held"));
@@ -216,6 +228,7 @@ fn report_effect(it: &mut Injection<'_>, fault: ClientFault<'_>, count: u64) {
     it.fact("packets", count as i64);
 }
 
+/// Waits until the nodes are reachable after the heal, and returns whether all of them are.
 async fn are_ready(it: &mut Injection<'_>, nodes: &[Node]) -> bool {
     let (core, id) = (it.core, it.report.id);
     let answers = nodes.iter().map(|node| core.await_reachable(id, *node));

@@ -7,9 +7,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// How long to wait after the heal until a node reads its clock, which some rarely do.
+/// The time to wait after the heal for a node to read its clock, which some nodes rarely do.
 const HEAL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The clock of one target, with the reads that it had counted before the fault.
 struct SkewedClock {
     node: Node,
     clock: Arc<FakeClock>,
@@ -17,11 +18,12 @@ struct SkewedClock {
 }
 
 impl SkewedClock {
-    /// Whether the node has read a changed time.
+    /// Returns whether the node has read a changed time.
     fn was_read(&self) -> bool {
         self.reads().moved > 0
     }
 
+    /// Returns the reads since the fault claimed the clock.
     fn reads(&self) -> ClockReads {
         self.clock.seen().unwrap_or_default().since(&self.before)
     }
@@ -47,6 +49,7 @@ pub(super) async fn inject(
     it.took_effect(clocks.iter().any(SkewedClock::was_read));
 
     core.until(it.heal_at).await;
+    // The offsets can only be measured while the clocks are still wrong.
     report_offsets(it, &clocks).await;
 
     it.begin_heal();
@@ -58,6 +61,7 @@ pub(super) async fn inject(
     for moved in &clocks {
         healed &= verify_heal(it, moved).await;
     }
+    // Release the clocks for other faults.
     core.lock().skewed.retain(|node| !nodes.contains(node));
     Ok(healed)
 }
@@ -78,7 +82,8 @@ async fn await_skewed_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     }
 }
 
-/// Claims the clocks of `nodes` that have one and that no other fault has claimed.
+/// Claims the clock of each of `nodes`. Skips nodes that have no clock of their own, or whose clock
+/// another fault has claimed.
 fn claim_clocks(it: &mut Injection<'_>, nodes: &[Node]) -> Vec<SkewedClock> {
     let mut taken = Vec::new();
     for node in nodes.iter().copied() {
@@ -98,6 +103,7 @@ fn claim_clocks(it: &mut Injection<'_>, nodes: &[Node]) -> Vec<SkewedClock> {
     taken
 }
 
+/// Applies `change`, or restores the true time if it is `None`. Returns whether that succeeded.
 fn set_clock(it: &mut Injection<'_>, moved: &SkewedClock, change: Option<ClockChange>) -> bool {
     let set = moved.clock.set(change);
     if let Err(error) = &set {
@@ -107,6 +113,8 @@ fn set_clock(it: &mut Injection<'_>, moved: &SkewedClock, change: Option<ClockCh
     set.is_ok()
 }
 
+/// Reports how far each node's time of day is from the host's, for the nodes that report their
+/// time.
 async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     for SkewedClock { node, .. } in clocks {
         let time = it.cluster().time_of_day(*node);
@@ -121,6 +129,7 @@ async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     }
 }
 
+/// Reports how often each process read a wrong time.
 fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     let mut readers = Vec::new();
     for moved in clocks {
@@ -143,7 +152,8 @@ fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     it.fact("told", Value::Map(readers.into_iter().collect()));
 }
 
-/// Waits until a node has read the time again, and only the correct one.
+/// Waits until a node reads the time again, and gets only the correct time. Returns whether the
+/// clock counts as healed.
 async fn verify_heal(it: &mut Injection<'_>, moved: &SkewedClock) -> bool {
     let deadline = Instant::now() + HEAL_TIMEOUT;
     let mut before = moved.reads();
@@ -159,6 +169,7 @@ async fn verify_heal(it: &mut Injection<'_>, moved: &SkewedClock) -> bool {
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+    // A node that has not read its clock at all counts as healed.
     let is_right = moved.reads().moved == before.moved;
     if !is_right {
         let name = node_name(moved.node);

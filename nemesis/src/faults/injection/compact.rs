@@ -3,13 +3,14 @@
 use super::*;
 use crate::inject::RetryUntil;
 
-/// The positions up to which a node's log was compacted.
+/// The positions up to which a node's log was compacted, before and after the request.
 struct Compaction {
     before: u64,
     after: u64,
 }
 
 pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
+    // Fail early if the cluster accepts no administrative requests.
     it.core.admin()?;
     let core = it.core;
     let deadline = it.timing.deadline();
@@ -26,6 +27,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         let retry = move |&node| core.retry(deadline, move || compact(core, node));
         nodes.iter().map(retry)
     };
+    // Until the planned end, retry on every target.
     let mut results = join_all(tries(RetryUntil::Install(it.timing.end))).await;
     if results.iter().all(Result::is_err) && Instant::now() < it.timing.last_call {
         // After the planned time, one success is enough.

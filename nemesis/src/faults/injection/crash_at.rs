@@ -18,8 +18,10 @@ pub(super) async fn inject(
         return Err("nodes of this system cannot be asked to crash".into());
     };
     let nodes = it.claim(nodes)?;
+    // From here on, any target may be down.
     it.core.lock().killed.extend(&nodes);
     let armed = arm(it, &nodes, &place, code).await;
+    // Wait for the first crash, or until the heal is due.
     let first_to_end = first(armed.iter().map(|node| it.processes().ended(*node)));
     let mut crashed = tokio::select! {
         (index, exit) = first_to_end => Some((armed[index], exit)),
@@ -39,9 +41,11 @@ pub(super) async fn inject(
     Ok(it.restart_later(&nodes).await)
 }
 
-/// Asks nodes to crash. Returns those that may do so, even if they died before they answered.
+/// Asks nodes to crash. Returns the nodes that may do so, including those that died before they
+/// responded.
 async fn arm(it: &mut Injection<'_>, nodes: &[Node], place: &CrashPlace, code: i32) -> Vec<Node> {
     let mut armed = Vec::new();
+    // Expect the exit before sending the request, because a node may crash at once.
     for node in nodes {
         match it.processes().expect_exit(*node, Some(code)) {
             Ok(()) => armed.push(*node),
@@ -64,6 +68,7 @@ fn not_reached(node: Node, why: String) -> String {
     format!("the request may not have reached {name}: {why}")
 }
 
+/// Sends a crash request to a node, within a time limit. `None` withdraws the request.
 async fn set_crash(
     it: &Injection<'_>,
     node: Node,
@@ -73,7 +78,7 @@ async fn set_crash(
     sent.unwrap_or_else(|| Err("no response in time".to_owned()))
 }
 
-/// Kills the other targets after a lag. Returns whether the first one ended as requested.
+/// Kills the other targets at `kill_at`. Returns whether the first target ended as requested.
 async fn kill_others(
     it: &mut Injection<'_>,
     armed: &[Node],
@@ -84,7 +89,7 @@ async fn kill_others(
     it.core.until(kill_at).await;
     let mut alive = Vec::new();
     for other in armed.iter().copied().filter(|other| *other != node) {
-        // Others may have reached their own place in the meantime.
+        // Other targets may have reached their own crash places in the meantime.
         match it.processes().state(other) {
             ProcessState::Exited { exit, .. } => it.say(format!("{} {exit}", node_name(other))),
             _ => alive.push(other),
@@ -103,7 +108,8 @@ async fn kill_others(
     own
 }
 
-/// Withdraws the request after its time. A node may have crashed just before it heard.
+/// Withdraws the crash request when the fault's time is over. Returns a node that crashed just
+/// before the withdrawal reached it, if any.
 async fn disarm(it: &mut Injection<'_>, nodes: &[Node], at: &CrashPlace) -> Option<(Node, Exit)> {
     let processes = it.processes();
     let sent = join_all(nodes.iter().map(|node| set_crash(it, *node, None))).await;
@@ -114,7 +120,7 @@ async fn disarm(it: &mut Injection<'_>, nodes: &[Node], at: &CrashPlace) -> Opti
         }
         match sent {
             Ok(()) => {
-                // It was alive a moment ago, so from now on an exit is unexpected.
+                // The node was alive a moment ago, so from now on an exit is unexpected.
                 let _ = processes.expect_exit(node, None);
             }
             Err(why) => {

@@ -1,6 +1,6 @@
-//! Faults from the system's own description, which gives one command to install and one to heal
-//! them. The result and output of the command are the only evidence. The fault is healed when the
-//! nodes answer again.
+//! Injects faults from the system's own description, which gives one command to install and one to
+//! heal each of them. The result and output of the command are the only evidence. The fault is
+//! healed when the nodes respond again.
 
 use super::*;
 use crate::cluster::FaultCommand;
@@ -20,6 +20,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: OwnFau
     Ok(heal(it, &nodes, fault, it.core.limits.ready).await)
 }
 
+/// Runs the heal command, and waits up to `limit` for each node to respond. Returns whether both
+/// succeeded.
 pub(super) async fn heal(
     it: &mut Injection<'_>,
     nodes: &[Node],
@@ -48,6 +50,8 @@ pub(super) async fn heal(
     all
 }
 
+/// Records the results of the commands under `fact`. Returns whether there were commands and all of
+/// them succeeded.
 fn report_commands(it: &mut Injection<'_>, fact: &str, commands: Vec<FaultCommand>) -> bool {
     let mut all_well = !commands.is_empty();
     let mut facts = Vec::new();

@@ -18,13 +18,14 @@ use crate::process::ProcessState;
 /// The name of the fact that a node refused its damaged file and got the original back.
 pub const PUT_BACK: &str = "put_back";
 
-/// How long a started node may take to notice a damaged file.
+/// The time that a restarted node gets to notice a damaged file.
 const WATCH_TIME: Duration = Duration::from_millis(500);
 
 pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node, how: Damage) -> HealResult {
     let found = pick_node(it, wanted);
     let (node, data) = found.ok_or("the system names no files that it can do without")?;
     let (core, cluster, deadline) = (it.core, it.cluster(), it.timing.deadline());
+    // Wait until every node is up and all earlier damage is repaired.
     core.retry(deadline, || cluster.may_damage()).await?;
 
     let nodes = it.claim(&[node])?;
@@ -78,14 +79,16 @@ async fn damage_files(
     }
 }
 
-/// A later power loss must take back neither the damage nor the repair.
+/// Tells the node's disk that its files are about to change from outside. A later power loss must
+/// undo neither the damage nor the repair.
 fn expect_other_files(it: &Injection<'_>, node: Node) {
     if let Some(disk) = it.processes().disk(node) {
         disk.expect_other_files();
     }
 }
 
-/// The wanted node or the next one with files. Later faults use the same replacement.
+/// Returns the wanted node, or else the next node that has files to damage. Later faults use the
+/// same substitute.
 fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> {
     let cluster = it.cluster();
     if it.has_exact_target() {
@@ -93,6 +96,8 @@ fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> 
     }
 
     let substitute = it.core.lock().substitutes.get(&wanted).copied();
+    // Try an earlier substitute first. Then try the peers, starting at `wanted` and wrapping
+    // around.
     let (before, from): (Vec<Node>, Vec<Node>) = it
         .core
         .peers_of(wanted)
@@ -103,6 +108,7 @@ fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> 
     let all: Vec<(Node, DamageTargets)> = all.collect();
     let has_some =
         |(_, data): &&(Node, DamageTargets)| data.found().is_ok_and(|files| !files.is_empty());
+    // If no node has any files yet, fall back to the first candidate.
     let found = all.iter().find(has_some).or(all.first()).cloned();
     if let Some((node, _)) = &found {
         it.core.lock().substitutes.insert(wanted, *node);
@@ -110,7 +116,8 @@ fn pick_node(it: &Injection<'_>, wanted: Node) -> Option<(Node, DamageTargets)> 
     found
 }
 
-/// Starts a node with its damaged file, and again with the repaired file if it ends.
+/// Starts a node with its damaged file. If the node exits, repairs the file and starts the node
+/// again.
 async fn restart_damaged(
     it: &mut Injection<'_>,
     node: Node,
@@ -127,6 +134,7 @@ async fn restart_damaged(
         }
         Err(why) => why,
     };
+    // A node that is still running has not refused the file, so a repair is not the remedy.
     if !matches!(it.processes().state(node), ProcessState::Exited { .. }) {
         return Err(why);
     }

@@ -19,6 +19,7 @@ pub(super) async fn fail_calls(
     inject(it, nodes, failure_rule(options.error), calls).await
 }
 
+/// Fails every write that would make a file longer, as on a full disk.
 pub(super) async fn refuse_growth(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult {
     let calls = CallFilter {
         only_longer: true,
@@ -37,6 +38,8 @@ pub(super) async fn delay_syncs(
     inject(it, nodes, rule, calls).await
 }
 
+/// Applies `rule` to the matching calls of `nodes` until the heal, and reports how many calls it
+/// affected.
 async fn inject(
     it: &mut Injection<'_>,
     nodes: &[Node],
@@ -45,6 +48,7 @@ async fn inject(
 ) -> HealResult {
     let (nodes, disks) = it.claim_disks(nodes)?;
     let fails = matches!(rule, DiskRule::Fail { .. });
+    // A node may exit when a call fails, but not when a call is merely slow.
     if fails {
         it.may_end(&nodes);
     }
@@ -61,6 +65,8 @@ async fn inject(
     it.took_effect(is_hit());
     it.await_heal().await;
 
+    // Heal each disk. `own_nodes` collects the nodes that this fault still has to restart if they
+    // exited.
     let (call, mut counts, mut own_nodes) = (calls.call, BTreeMap::new(), Vec::new());
     for (node, disk) in &disks {
         let (name, count) = (node_name(*node), affected(disk));
@@ -80,8 +86,8 @@ async fn inject(
     Ok(!fails || it.restart_ended(&own_nodes).await)
 }
 
-/// Lets the calls of a node work again. False if a power loss has taken the node over, and will
-/// restart it.
+/// Lets the calls of a node work again. Returns false if a power loss has taken the node over, and
+/// will restart it.
 fn heal(it: &Injection<'_>, node: Node, disk: &FaultyDisk) -> bool {
     let mut state = it.core.lock();
     let claim = state.claims.get(&node).copied();
@@ -94,6 +100,7 @@ fn heal(it: &Injection<'_>, node: Node, disk: &FaultyDisk) -> bool {
     if is_own {
         disk.heal();
     } else if matches!(claim, Some((_, FaultKind::PowerLoss))) {
+        // End only the error, and leave the rest to the power loss.
         disk.end_error();
     }
     is_own

@@ -3,10 +3,10 @@
 use super::*;
 use crate::process::ProcessError;
 
-/// Closed files make room for others, so the limit is renewed this often.
+/// The interval at which the limit is renewed, because closed files make room for new files.
 const RENEWAL: Duration = Duration::from_millis(100);
 
-/// A new client without an answer for this long counts as refused.
+/// The time after which a new client without a response counts as refused.
 const REPLY_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The time between two requests to a node that may have no socket for them.
@@ -39,6 +39,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         None => it.because("new connections were accepted all the same"),
     }
     it.took_effect(refused.is_some());
+    // Without a refusal, `keep` has already completed in the `select!` above.
     if refused.is_some() {
         keep.await;
     }
@@ -49,6 +50,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     Ok(are_free && go_on)
 }
 
+/// Renews the limits of `nodes` until the heal is due.
 async fn keep_limits(core: &NemesisCore, nodes: &[Node], heal_at: Instant) {
     while Instant::now() < heal_at && core.until(heal_at.min(Instant::now() + RENEWAL)).await {
         let processes = core.cluster.processes();
@@ -56,7 +58,7 @@ async fn keep_limits(core: &NemesisCore, nodes: &[Node], heal_at: Instant) {
     }
 }
 
-/// A node that has exited must also be back.
+/// Lifts the limits again. Returns whether that succeeded and every node that exited is back.
 pub(super) async fn heal_again(it: &mut Injection<'_>, nodes: &[Node]) -> bool {
     let are_free = lift_limits(it, nodes).await;
     let down = &it.core.lock().killed;
@@ -71,6 +73,7 @@ async fn lift_limits(it: &mut Injection<'_>, nodes: &[Node]) -> bool {
     are_free
 }
 
+/// Sets or lifts the limit of one node, and returns whether that succeeded.
 async fn set_limit(it: &mut Injection<'_>, node: Node, is_limited: bool) -> bool {
     let name = node_name(node);
     match it.processes().limit_files(node, is_limited).await {

@@ -1,11 +1,12 @@
-//! Removes a member of a third-party system with its own commands, and adds it again as a new one.
+//! Removes a member of a third-party system with the system's own commands, and adds it again as a
+//! new member.
 //!
 //! ```text
 //!   remove ── its time ── kill, empty its folder ── add ── start, until it has joined
 //! ```
 //!
-//! A command that failed may still have taken effect. So each one is repeated until it succeeds, and
-//! the node loses its data only when it is known to be removed.
+//! A command that failed may still have taken effect. So each command is repeated until it
+//! succeeds, and the node loses its data only when it is known to be removed.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -13,7 +14,7 @@ use super::*;
 use crate::cluster::MemberChanges;
 use crate::process::ProcessState;
 
-/// The pause after a failed attempt, each of which starts a process.
+/// The pause after a failed attempt. Each attempt starts a process.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) async fn inject(
@@ -33,7 +34,8 @@ pub(super) async fn inject(
         Ok(done) => it.say(format!("{name} was removed: {done}")),
         Err(why) => {
             it.mark_unsure(why);
-            // Even if it serves again, nobody knows whether it is still a member.
+            // Even if the node serves again, its membership is unknown, so the fault counts as not
+            // healed.
             start_and_join(it, changes, node).await;
             return Ok(false);
         }
@@ -43,9 +45,10 @@ pub(super) async fn inject(
     core.until(it.timing.heal_at()).await;
 
     it.begin_heal();
+    // The node must be down before its data folder is emptied.
     match it.processes().state(node) {
         ProcessState::Exited { exit, .. } => it.say(format!("it {exit}")),
-        // It may have exited by now.
+        // Ignore a failed kill, because the node may have exited in the meantime.
         _ => drop(core.timed(it.processes().kill(node)).await),
     }
     let add = |turn| changes.add(node, member_to_ask(core, node, turn));
@@ -60,7 +63,8 @@ pub(super) async fn inject(
     Ok(start_and_join(it, changes, node).await)
 }
 
-/// Only one member changes at a time, and most of the others must be up.
+/// Checks whether `node` can be removed now. Only one member changes at a time, and a majority of
+/// the other members must be up.
 fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
     if core.has_unhealed(FaultKind::Membership) {
         return Err("another member has not returned yet".to_owned());
@@ -86,7 +90,8 @@ fn others(core: &NemesisCore, node: Node) -> Vec<Node> {
     nodes
 }
 
-/// The other members in turn; those that are up, if any is.
+/// Returns the member to ask in attempt `turn`. Rotates through the other members, and skips those
+/// that are down unless all are.
 fn member_to_ask(core: &NemesisCore, node: Node, turn: usize) -> Node {
     let mut members = others(core, node);
     if members.iter().any(|it| core.is_healthy(*it)) {
@@ -95,7 +100,8 @@ fn member_to_ask(core: &NemesisCore, node: Node, turn: usize) -> Node {
     members[turn % members.len()]
 }
 
-/// Starts the node until it has joined. It may exit while it cannot reach the other members.
+/// Restarts the node until it has joined, and returns whether it did. The node may exit while it
+/// cannot reach the other members.
 async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, node: Node) -> bool {
     let (core, processes, began) = (it.core, it.processes(), Instant::now());
     let starts = &AtomicU32::new(0);
@@ -106,6 +112,7 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
                 core.timed(processes.restart_may_exit(node)).await?;
             }
             changes.has_joined(node).await?;
+            // The node has joined, so from now on an exit is unexpected.
             let watched = processes.expect_exit(node, None);
             watched.map_err(|error| error.to_string())
         })
@@ -117,6 +124,7 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
         it.say(format!("{name} had to be started {starts} times"));
     }
     match &joined {
+        // The node never had to be started, so there is no time to report.
         Ok(()) if starts.load(Ordering::Relaxed) == 0 => {}
         Ok(()) => {
             it.say(format!("{name} is a member {ms} ms after its start"));
@@ -127,7 +135,8 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
     joined.is_ok()
 }
 
-/// Repeats an attempt until it succeeds. Time during other faults does not count for its limit.
+/// Repeats an attempt until it succeeds or the time limit passes. The limit starts again as long as
+/// other faults are active.
 async fn repeat<'a, T>(
     core: &NemesisCore,
     id: u64,

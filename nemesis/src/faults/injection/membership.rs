@@ -1,10 +1,11 @@
-//! Removes a member, and adds it again.
+//! Removes a member through the cluster's administrative requests, and adds it again.
 
 use super::*;
 use crate::cluster::{Leader, Members};
 use crate::inject::RetryUntil;
 
 pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
+    // Fail early if the cluster accepts no administrative requests.
     it.core.admin()?;
     let core = it.core;
     let deadline = it.timing.deadline();
@@ -28,6 +29,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
         Err(why) => it.mark_unsure(why),
     }
     it.took_effect(gone.is_ok());
+    // After a late or failed removal, the heal begins at once.
     if seen_in_time {
         core.until(it.timing.heal_at()).await;
     }
@@ -50,7 +52,7 @@ fn report_removal(it: &mut Injection<'_>, node: Node, leader: &Leader, members: 
     it.fact("said_by", &*leader);
 }
 
-/// Returns whether the node is a voter again.
+/// Adds the node to the cluster again, and returns whether it has become a voter.
 async fn add_again(it: &mut Injection<'_>, node: Node) -> bool {
     let name = node_name(node);
     let began = Instant::now();
@@ -65,6 +67,8 @@ async fn add_again(it: &mut Injection<'_>, node: Node) -> bool {
     true
 }
 
+/// Checks that `node` is a voter, and that at least two voters would remain, with a majority of
+/// them up.
 async fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
     let (_, members) = core.members().await?;
     let name = node_name(node);
@@ -82,11 +86,14 @@ async fn may_remove(core: &NemesisCore, node: Node) -> Result<(), String> {
     Ok(())
 }
 
+/// Makes one attempt to remove `node`. Succeeds only if the leader already reports that the node is
+/// not a member.
 async fn remove(core: &NemesisCore, node: Node) -> Result<(Leader, Members), String> {
     let (leader, members) = core.members().await?;
     if is_member(&members, node) {
         core.await_reply(core.admin()?.remove(leader.node, node))
             .await?;
+        // The caller retries, and the next attempt checks the effect of this request.
         return Err("it is still a member".to_owned());
     }
     Ok((leader, members))

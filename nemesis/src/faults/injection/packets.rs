@@ -19,6 +19,7 @@ pub(super) async fn inject(
     it.begin(nodes);
     let network = it.cluster().network();
     let sum = || links.iter().map(|link| network.treated(*link)).sum::<u64>();
+    // The counters include earlier faults, so only their growth is evidence.
     let before = sum();
     for link in &links {
         if let Err(error) = network.treat(*link, how, Some(strength)) {
@@ -52,7 +53,7 @@ fn report_packets(it: &mut Injection<'_>, affected: u64, links: usize) {
     }
 }
 
-/// The links between `nodes` and all others in both directions, or all links if `nodes` are all.
+/// Returns every link that begins or ends at one of `nodes`.
 fn links_of(nodes: &[Node], all: &[Node]) -> Vec<Link> {
     let is_hit = |link: &Link| nodes.contains(&link.from) || nodes.contains(&link.to);
     Link::among(all).filter(is_hit).collect()

@@ -1,4 +1,4 @@
-//! Cuts links, and probes them.
+//! Injects partitions: cuts links, probes them, and gathers evidence that the cut stopped traffic.
 
 use std::collections::BTreeSet;
 
@@ -47,6 +47,7 @@ pub(super) async fn inject(
     it.took_effect(stopped.contains(&true));
 
     it.await_heal().await;
+    // The traffic on each link since the cut began.
     let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
     judge_effect(it, how, &stopped, &kept);
     if matches!(options.links, CutLinks::AcrossRing | CutLinks::Listed(_)) {
@@ -63,8 +64,9 @@ pub(super) async fn inject(
     Ok(heal::verify(it, &links).await)
 }
 
-/// A link counts as cut if its probe or other traffic was stopped. All links must be cut, and some
-/// traffic must have been stopped: nodes may reach each other in other ways.
+/// Decides whether the cut took effect, and records the evidence. A link counts as cut if its probe
+/// or other traffic was stopped. All links must be cut, and some traffic must have been stopped,
+/// because nodes may reach each other in other ways.
 fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Counters]) {
     let links = stopped.len();
     let probes = stopped.iter().filter(|stopped| **stopped).count();
@@ -90,7 +92,7 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
         .zip(kept)
         .filter(|(stopped, link)| **stopped || link.streams_held + link.connections_reset > 0);
     let cut = shown_cut.count();
-    // Another partition may have held them before this one.
+    // Bytes that are still held count too: another partition may have held them first.
     let has_traffic = bytes + streams + resets + sum(|link| link.bytes_held_now) > 0;
     if cut < links {
         let whole = links - cut;
@@ -101,6 +103,7 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
     }
 
     it.report.effective = cut == links && has_traffic;
+    // This result overrides the earlier one, which rested only on the probes.
     if !it.report.effective {
         it.report.times.effective_ns = None;
     } else if it.report.times.effective_ns.is_none() {
@@ -108,6 +111,7 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
     }
 }
 
+/// Probes every link of the cluster, and returns whether all of them carry data.
 pub(super) async fn all_links_carry(it: &mut Injection<'_>) -> bool {
     let links: Vec<Link> = Link::among(&it.cluster().nodes()).collect();
     let probes = it.core.probe(&links).await;
@@ -118,7 +122,7 @@ pub(super) async fn all_links_carry(it: &mut Injection<'_>) -> bool {
     carry
 }
 
-/// The links between `side` and the other nodes, in the directions of the cut.
+/// Returns the links between `side` and the other nodes, in the directions of the cut.
 fn links_across(side: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
     let (out, back) = how.ways();
     let others = nodes.iter().filter(|node| !side.contains(node));
@@ -131,29 +135,33 @@ fn links_across(side: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
     links.collect()
 }
 
-/// The links between the halves beside a bridge. A cut in one direction affects the first half.
+/// Returns the links between the two halves that a bridge connects. A cut in one direction affects
+/// the first half.
 fn beside_bridge(bridge: &[Node], nodes: &[Node], how: Cut) -> Vec<Link> {
     let is_bridge = |node: &Node| bridge.contains(node);
     let others: Vec<Node> = nodes.iter().copied().filter(|n| !is_bridge(n)).collect();
     links_across(&others[..others.len() / 2], &others, how)
 }
 
-/// The links between the ends of each pair, in the directions of the cut.
+/// Returns the links between the ends of each pair, in the directions of the cut.
 fn links_of_pairs(pairs: &[NodePair], how: Cut) -> Vec<Link> {
     let of_pair = |&NodePair(one, other): &NodePair| links_across(&[one], &[one, other], how);
     let links: BTreeSet<Link> = pairs.iter().flat_map(of_pair).collect();
     links.into_iter().collect()
 }
 
-/// The pairs of nodes that are too far apart in a ring, like Jepsen's `majorities-ring`.
+/// Returns the pairs of nodes that are too far apart in a ring to stay connected, like Jepsen's
+/// `majorities-ring`.
 fn across_ring(nodes: &[Node]) -> Vec<NodePair> {
     let count = nodes.len();
     let majority = count / 2 + 1;
+    // With this many neighbours on either side, each node still sees a majority.
     let neighbours_each_way = majority / 2;
 
     let mut pairs = Vec::new();
     for one in 0..count {
         for other in one + 1..count {
+            // Take the shorter way around the ring.
             let distance = (other - one).min(count - (other - one));
             if distance > neighbours_each_way {
                 pairs.push(NodePair(nodes[one], nodes[other]));
@@ -163,6 +171,7 @@ fn across_ring(nodes: &[Node]) -> Vec<NodePair> {
     pairs
 }
 
+/// Returns the growth of a link's counters. `bytes_held_now` keeps its latest value.
 fn difference((before, after): (&Counters, Counters)) -> Counters {
     Counters {
         bytes_forwarded: after.bytes_forwarded - before.bytes_forwarded,

@@ -1,4 +1,5 @@
-//! Silences and kills nodes at a sync, and takes back what they had not synced.
+//! Injects a power loss: silences and kills nodes at a sync, and discards the data that they had
+//! not synced.
 //!
 //! ```text
 //!   watch the syncs ──> the n-th begins ── kill ── take what was not synced ── restart
@@ -17,14 +18,16 @@ use crate::report::{SPOILT_DISK, UNTESTED_DISKS};
 use crate::rng::{FaultRng, stream};
 use crate::schedule::TriggerEvent;
 
-/// The files whose loss the report names.
+/// The maximum number of lost files that the report names.
 const SHOWN_MAX: usize = 3;
 
-/// A node that has not acknowledged a write by then holds a lock, as it should.
+/// The time to wait for the marker write. A node that has not acknowledged the write by then holds
+/// a lock, as it should.
 const MARKER_WITHIN: Duration = Duration::from_millis(50);
 
-/// Linux delays a TCP acknowledgement by 40 ms. A caller that has got one sends nothing again, so it
-/// draws no reset after the restart, and only its own timeout can free it.
+/// The time to wait for delayed TCP acknowledgements, which take 40 ms on Linux. A caller that has
+/// received an acknowledgement does not retransmit. It therefore gets no reset after the restart,
+/// and only its own timeout can free it.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_millis(60);
 
 pub(super) async fn inject(
@@ -34,14 +37,16 @@ pub(super) async fn inject(
 ) -> HealResult {
     let (nodes, disks) = it.claim_disks(nodes)?;
     let mut moment = None;
+    // With an ordinal of 0, the power fails at once.
     if options.ordinal > 0 {
         it.begin_maintenance(&nodes).await;
         write_during_name_change(it).await;
         moment = Some(await_call(it, &disks, options).await);
     }
 
+    // Silence the nodes before the kill, so that their peers see no closed connections.
     set_power(it, &nodes, false).await;
-    // A disk error may have ended some of them.
+    // A disk error may already have ended some of the nodes.
     let alive = Vec::from_iter(nodes.iter().copied().filter(|node| !is_down(it, *node)));
     it.kill(&alive).await;
     if let Some(moment) = moment {
@@ -72,14 +77,16 @@ pub(super) async fn inject(
     Ok(it.restart(&nodes).await)
 }
 
-/// The node is held in the middle of a snapshot or a compaction. A write that it accepts now is the
-/// easiest one to lose.
+/// Writes a marker if the fault was triggered by a change of file names. The node is then held in
+/// the middle of a snapshot or a compaction, and a write that it accepts at that point is the
+/// easiest to lose.
 async fn write_during_name_change(it: &mut Injection<'_>) {
     if it.plan.after.is_some_and(TriggerEvent::changes_names)
         && let Some(writing) = it.cluster().write_marker()
     {
         let mut writing = tokio::spawn(writing);
         if within(MARKER_WITHIN, &mut writing).await.is_none() {
+            // The write is blocked. Let it finish in the background.
             it.reads.push(writing);
         }
     }
@@ -91,26 +98,29 @@ async fn set_power(it: &Injection<'_>, nodes: &[Node], is_on: bool) {
     }
 }
 
-/// Waits for the call at which the power fails, and returns that moment in words.
+/// Waits for the call at which the power fails, and returns a description of that trigger point.
 async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOptions) -> String {
     let PowerLossOptions { call, ordinal } = options;
     let mut calls = call_filter(&it.plan, call);
     if it.plan.after.is_some_and(TriggerEvent::changes_names) {
-        // The pattern was for the name. The power fails at the next sync of any file.
+        // The pattern selected the name change. The power fails at the next sync of any file.
         calls.file = None;
     }
     for (_, disk) in disks {
+        // Let `ordinal - 1` calls pass, and hold the next.
         disk.set(DiskRule::Never(ordinal - 1), calls.clone());
     }
 
     let now = Instant::now();
+    // Give up after half of the remaining time, to leave time for the outage itself.
     let by = now + it.heal_at.saturating_duration_since(now) / 2;
     let name = tokio::select! {
         (place, ()) = first(disks.iter().map(|(_, disk)| disk.reached())) => node_name(disks[place].0),
         _ = it.core.until(by) => return format!("no target reached {call} {ordinal}"),
     };
 
-    // Further targets would use a long wait to save what they are meant to lose.
+    // With several targets, the other nodes would use a long wait to sync the data that they are
+    // meant to lose.
     let wait = if disks.len() == 1 {
         ACKNOWLEDGED_WITHIN
     } else {
@@ -127,6 +137,7 @@ fn is_down(it: &Injection<'_>, node: Node) -> bool {
     matches!(it.processes().state(node), ProcessState::Exited { .. })
 }
 
+/// Discards the unsynced changes of a node that is down, and returns the loss.
 async fn lose_power(
     it: &mut Injection<'_>,
     node: Node,
@@ -150,7 +161,8 @@ async fn lose_power(
     })
 }
 
-/// Returns whether the disk was tested. A node that had synced everything has passed that test.
+/// Reports the loss of one node, and returns whether its disk was tested. A node that had synced
+/// everything has passed that test.
 fn report_loss(it: &mut Injection<'_>, name: &str, loss: DiskLoss) -> bool {
     let mut lost = Vec::new();
     for data in &loss.data {
@@ -193,5 +205,6 @@ fn report_loss(it: &mut Injection<'_>, name: &str, loss: DiskLoss) -> bool {
     let why = format!("the disk of {name} was {extent} tested: {why}");
     it.because(&why);
     it.fact(UNTESTED_DISKS, Value::List(vec![Value::Text(why)]));
+    // A partial test counts if something was lost.
     !lost.is_empty()
 }

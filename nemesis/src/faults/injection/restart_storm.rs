@@ -12,6 +12,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     it.took_effect(!hit.is_empty());
     let (core, processes) = (it.core, it.processes());
     let mut rng = FaultRng(stream(it.plan.at.as_nanos() as u64, "restart-storm"));
+    // The first kill has already happened.
     let mut kills = 1;
     loop {
         let restarts = nodes.iter().map(|it| core.timed(processes.restart(*it)));

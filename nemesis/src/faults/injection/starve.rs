@@ -1,8 +1,8 @@
-//! Stops and continues nodes in turn, as in a container with a quota.
+//! Stops and continues nodes in turn, as in a container with a CPU quota.
 
 use super::*;
 
-/// A node runs and stops once per period.
+/// The length of one cycle, in which a node runs once and stops once.
 const PERIOD: Duration = Duration::from_millis(100);
 
 pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], share: Strength) -> HealResult {
@@ -36,7 +36,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], share: Streng
     Ok(it.resume(&nodes).await)
 }
 
-/// Lets a stopped node run briefly in each period. Returns its total running time.
+/// Lets a stopped node run for `runs` in each period, until the heal is due. Returns the node's
+/// total running time.
 async fn throttle(it: &Injection<'_>, node: Node, runs: Duration) -> Duration {
     let mut ran = Duration::ZERO;
     loop {

@@ -1,12 +1,14 @@
-//! Asks the leader to hand over.
+//! Asks the leader to hand its leadership over to another node.
 
 use super::*;
 use crate::cluster::Leader;
 
 pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
+    // Fail early if the cluster accepts no administrative requests.
     it.core.admin()?;
     let (core, deadline) = (it.core, it.timing.deadline());
     let (from, to) = core.retry(deadline, || successor(core, wanted)).await?;
+    // If the target must be exact, no other node may take its place.
     if to != wanted && it.has_exact_target() {
         let name = node_name(wanted);
         if from.node == wanted {
@@ -37,10 +39,11 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
     Ok(true)
 }
 
-/// The leader and its successor: the wanted node, or the next one that can lead.
+/// Returns the leader and its successor: the wanted node, or else the next node that can lead.
 async fn successor(core: &NemesisCore, wanted: Node) -> Result<(Leader, Node), String> {
     let (leader, status) = core.leader_status().await?;
     let nodes = core.cluster.nodes();
+    // Search from `wanted` upwards, and then wrap around.
     let (before, from): (Vec<Node>, Vec<Node>) = nodes.into_iter().partition(|node| *node < wanted);
     let can_lead = |node: &Node| {
         let members = status.members.as_ref();
@@ -51,7 +54,7 @@ async fn successor(core: &NemesisCore, wanted: Node) -> Result<(Leader, Node), S
     Ok((leader, next.ok_or("no other voter is up")?))
 }
 
-/// Asks the leader to step down, unless that already happened. Returns the new epoch.
+/// Asks the leader to hand over to `to`, unless that has already happened. Returns the new epoch.
 async fn hand_over(core: &NemesisCore, before: u64, to: Node) -> Result<u64, String> {
     let leads = |leader: &Leader| leader.node == to && leader.epoch > before;
     let (leader, _) = core.leader_status().await?;
@@ -60,7 +63,8 @@ async fn hand_over(core: &NemesisCore, before: u64, to: Node) -> Result<u64, Str
     }
     let request = core.admin()?.transfer(leader.node, to);
     let answer = core.await_reply(request).await;
-    // A leader that stepped down cannot confirm the transfer.
+    // A leader that has stepped down cannot confirm the transfer, so trust the status over the
+    // response.
     let (leader, _) = core.leader_status().await?;
     match leads(&leader) {
         true => Ok(leader.epoch),

@@ -29,8 +29,9 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     Ok(it.restart_later(&nodes).await)
 }
 
-/// Waits until the earlier steps are over and the node is free, as an operator would. The schedule
-/// has not foreseen a late step, so that one also waits for the faults on other nodes.
+/// Waits until the earlier upgrade steps are over and the node is under no other fault, as an
+/// operator would. The schedule has not planned for a late step, so a late step also waits for the
+/// faults on other nodes.
 async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static str> {
     let (core, id) = (it.core, it.report.id);
     let is_blocked = |is_late: bool| {

@@ -1,21 +1,21 @@
 //! The end of a partition: checks that its links carry data again.
 //!
-//! Several faults may cut the same link. While another fault still cuts it, a test says nothing
-//! about this heal, and data held by this fault would arrive later. So a fault only counts as
-//! healed once those other faults are over and its links are verified.
+//! Several faults may cut the same link. While another fault still cuts the link, a probe says
+//! nothing about this heal, and data held by this fault would arrive later. So a fault only counts
+//! as healed once those other faults are over and its links are verified.
 
 use super::*;
 use crate::links::{DrainResult, Link, Probe};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The links that each fault cuts.
+/// The links that each fault cuts, by the id of the fault.
 pub(crate) type CutClaims = BTreeMap<u64, BTreeSet<Link>>;
 
 fn is_claimed(claims: &CutClaims, link: &Link) -> bool {
     claims.values().any(|links| links.contains(link))
 }
 
-/// A fault that cuts links, until this is dropped.
+/// A guard that registers the links that a fault cuts, until it is dropped.
 pub(super) struct CutClaim<'a> {
     core: &'a NemesisCore,
     fault: u64,
@@ -36,19 +36,25 @@ impl Drop for CutClaim<'_> {
     }
 }
 
+/// The state of one link after a heal.
 enum LinkState {
-    /// It carries data. `waiting` bytes wait for the receiving node.
+    /// The link carries data. `node` is the result of the probe, and `waiting` is the number of
+    /// bytes that the receiving node has yet to read.
     Carries { node: Probe, waiting: u64 },
-    /// Another fault still cuts it.
+    /// Another fault still cuts the link.
     CutByAnother,
-    /// It should carry data but does not, for this reason.
+    /// The link should carry data but does not, for this reason.
     Broken(String),
 }
 
+/// The totals over the links that have been checked after a heal.
 #[derive(Default)]
 struct HealCheck {
+    /// The number of links that carry data.
     carry: u64,
+    /// The number of those links that lead to a node that accepts no connections.
     down: u64,
+    /// The number of bytes that the receiving nodes have yet to read.
     waiting: u64,
     /// Links that should carry data but do not, with the reason.
     broken: Vec<String>,
@@ -98,6 +104,7 @@ fn report_check(it: &mut Injection<'_>, check: &HealCheck) {
     }
 }
 
+/// Waits until other faults release the links in `cut`, and checks these links again.
 async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut: Vec<Link>) {
     let mut cuts = it.core.cuts.subscribe();
     while !cut.is_empty() {
@@ -105,11 +112,13 @@ async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut:
         it.core.save_report(&it.report);
         let free = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
         let _ = cuts.wait_for(free).await;
+        // Yet another fault may have cut a link in the meantime, so repeat until none is left.
         cut = check_links(it.core, check, &cut).await;
     }
 }
 
-/// Returns the links that another fault was cutting when they were tested.
+/// Checks `links`, and adds the results to `check`. Returns the links that another fault was
+/// cutting at the time.
 async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) -> Vec<Link> {
     let mut cut = Vec::new();
     let verified = join_all(links.iter().map(|link| verify_link(core, *link))).await;
@@ -127,6 +136,7 @@ async fn check_links(core: &NemesisCore, check: &mut HealCheck, links: &[Link]) 
     cut
 }
 
+/// Waits until the data held on a link is delivered, and then probes the link.
 async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
     let (network, limits) = (core.cluster.network(), core.limits);
     let is_cut_by_any = || is_claimed(&core.cuts.borrow(), &link);
@@ -135,6 +145,7 @@ async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
             DrainResult::Delivered => 0,
             DrainResult::WaitsForNode { bytes } => bytes,
             DrainResult::StillCut(_) if is_cut_by_any() => return LinkState::CutByAnother,
+            // The other cut was healed a moment ago, so try again.
             DrainResult::StillCut(_) if network.cut_of(link).is_none() => continue,
             DrainResult::StillCut(_) => {
                 return LinkState::Broken("it is still cut, by no fault".into());
@@ -152,6 +163,7 @@ async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
     }
 }
 
+/// Reports which other faults still cut each of `links`.
 fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
     let claims = it.core.cuts.borrow().clone();
     let mut facts = BTreeMap::new();
@@ -173,6 +185,7 @@ fn report_other_cuts(it: &mut Injection<'_>, links: &[Link]) {
     }
 }
 
+/// Formats microseconds as milliseconds with one decimal.
 fn milliseconds(us: u128) -> String {
     format!("{}.{} ms", us / 1000, us / 100 % 10)
 }
