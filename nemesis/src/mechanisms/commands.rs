@@ -19,12 +19,13 @@ pub struct FaultCommand {
     pub done: CommandResult,
 }
 
-/// The file with the output of the commands called `name`.
+/// Returns the file that takes the output of the commands called `name`.
 pub fn output(plan: &NodePlan, name: &str) -> PathBuf {
     plan.data.with_file_name(format!("{name}.log"))
 }
 
-/// Runs the command for a deed, if there is one, in the folder of the system's description.
+/// Runs the system's command for `action`, if it has such a command, in the folder of the system's
+/// description.
 pub async fn run_action(
     system: &dyn System,
     action: AdminCommand<'_>,
@@ -40,8 +41,8 @@ pub async fn run_action(
     Some(command::run(&line, here, output).await)
 }
 
-/// Installs or heals a fault from the system's description, with one command for each node or for
-/// all.
+/// Installs or heals a fault from the system's description, with one command for each node or one
+/// for the whole cluster.
 pub fn own_fault<'a>(
     system: &'a dyn System,
     plans: &'a [NodePlan],

@@ -4,17 +4,18 @@ use std::ffi::OsString;
 use std::fs;
 use std::path::{Component, Path, PathBuf};
 
-/// The folder within a data folder that has the upper layer of each overlay. Files appear there
+/// The folder within a data folder that holds the upper layer of each overlay. Files appear there
 /// without a call that creates them, when the kernel copies them up.
 pub const LAYERS: &str = "overlay-layers";
 
-/// The most symbolic links in one path (`man 7 path_resolution`).
+/// The maximum number of symbolic links in one path (`man 7 path_resolution`).
 const LINKS_MAX: usize = 40;
 
-/// Replaces the symbolic links in an absolute path, as a process with this root folder would. What
-/// does not exist stays as it is written.
+/// Resolves the symbolic links in an absolute path, as a process with this root folder would. Names
+/// that do not exist stay as they are written.
 pub fn resolve_within(root: &Path, path: &Path) -> PathBuf {
     let mut resolved = PathBuf::from("/");
+    // A stack of the names that are still to be resolved, with the next name on top.
     let mut left = reversed_names(path);
     let mut links = 0;
 
@@ -29,6 +30,7 @@ pub fn resolve_within(root: &Path, path: &Path) -> PathBuf {
             && let Ok(target) = fs::read_link(below(root, &resolved))
         {
             links += 1;
+            // Replace the link's name with the names of its target.
             resolved.pop();
             if target.is_absolute() {
                 resolved = PathBuf::from("/");
@@ -46,12 +48,13 @@ fn reversed_names(path: &Path) -> Vec<OsString> {
     names.map(|name| name.as_os_str().to_owned()).collect()
 }
 
-/// The place of an absolute path within a root folder.
+/// Returns the location of an absolute path within a root folder.
 pub fn below(root: &Path, path: &Path) -> PathBuf {
     join(root, path.strip_prefix("/").unwrap_or(path))
 }
 
-/// Joins two paths. Adds no slash for an empty rest, which only a folder could take.
+/// Joins two paths. Adds no trailing slash if `rest` is empty, because such a slash is only valid
+/// for a folder.
 pub fn join(start: &Path, rest: &Path) -> PathBuf {
     start.components().chain(rest.components()).collect()
 }

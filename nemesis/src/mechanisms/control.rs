@@ -1,6 +1,6 @@
-//! Control of processes and links. They have separate traits, so the same nemesis can control nodes
-//! on other machines. [`Supervisor`](super::process::Supervisor) and [`Links`](super::links::Links)
-//! implement them for local nodes.
+//! The traits that control processes and links. They are separate traits, so the same nemesis can
+//! control nodes on other hosts. [`Supervisor`](super::process::Supervisor) and
+//! [`Links`](super::links::Links) implement them for local nodes.
 
 use std::future::ready;
 use std::net::SocketAddr;
@@ -19,29 +19,29 @@ pub(super) type ProcessFuture<'a, T> = BoxFuture<'a, Result<T, ProcessError>>;
 
 /// Control of node processes.
 pub trait Processes: Send + Sync {
-    /// The state of the node's process.
+    /// Returns the state of the node's process.
     fn state(&self, node: Node) -> ProcessState;
 
-    /// Kills it with SIGKILL, and returns when its wait status is known.
+    /// Kills the node with SIGKILL, and returns when its wait status is known.
     fn kill(&self, node: Node) -> ProcessFuture<'_, KillInfo>;
 
-    /// Kills only its main process with SIGKILL. The others have a moment to end by themselves, and
-    /// are then killed, too.
+    /// Kills only the node's main process with SIGKILL. The other processes get a moment to end by
+    /// themselves, and are then killed too.
     fn kill_main(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         self.kill(node)
     }
 
-    /// Asks it to shut down, and kills it if it still runs after `grace`.
+    /// Asks the node to shut down, and kills it if it still runs after `grace`.
     fn terminate(&self, node: Node, _grace: Duration) -> ProcessFuture<'_, KillInfo> {
         unsupported(node, "terminate")
     }
 
-    /// Its own clock, if it has one.
+    /// Returns the node's own clock, if it has one.
     fn clock(&self, _node: Node) -> Option<Arc<FakeClock>> {
         None
     }
 
-    /// Its disk, if its syncs are intercepted.
+    /// Returns the node's disk, if its syncs are intercepted.
     fn disk(&self, _node: Node) -> Option<Arc<FaultyDisk>> {
         None
     }
@@ -51,23 +51,25 @@ pub trait Processes: Send + Sync {
         unsupported(node, "starve")
     }
 
-    /// The CPU time that its processes have used so far, if that is known.
+    /// Returns the CPU time that the node's processes have used so far, if that is known.
     fn cpu_time(&self, _node: Node) -> Option<Duration> {
         None
     }
 
-    /// The addresses at which its processes accept TCP connections, as far as they are known.
+    /// Returns the addresses at which the node's processes accept TCP connections, as far as they
+    /// are known.
     fn listeners(&self, _node: Node) -> Vec<SocketAddr> {
         Vec::new()
     }
 
-    /// Prevents its processes from opening more files, and returns how many they have open. Or
-    /// restores their old limits, and checks them.
+    /// Sets or lifts a limit on open files. When setting it, prevents the node's processes from
+    /// opening more files, and returns how many they have open. When lifting it, restores their old
+    /// limits and checks them.
     fn limit_files(&self, node: Node, _is_limited: bool) -> ProcessFuture<'_, usize> {
         unsupported(node, "limit the open files of")
     }
 
-    /// Expects that it may end in any way, until [`Processes::expect_exit`] is called.
+    /// Allows the node to end in any way, until [`Processes::expect_exit`] is called.
     fn may_end(&self, node: Node) -> Result<(), ProcessError> {
         self.expect_exit(node, None)
     }
@@ -82,29 +84,29 @@ pub trait Processes: Send + Sync {
         self.restart_in_doubt(node)
     }
 
-    /// Waits until it is dead.
+    /// Waits until the node is dead.
     fn ended(&self, node: Node) -> BoxFuture<'_, Exit>;
 
-    /// Starts it again with the same command, and returns the new process id.
+    /// Restarts the node with the same command, and returns the new process id.
     fn restart(&self, node: Node) -> ProcessFuture<'_, u32>;
 
-    /// Like [`Processes::restart`], with data that it may refuse. It may end in any way, until
-    /// [`Processes::expect_exit`] is called.
+    /// Like [`Processes::restart`], for a node that may refuse its data. The node may end in any
+    /// way, until [`Processes::expect_exit`] is called.
     fn restart_in_doubt(&self, node: Node) -> ProcessFuture<'_, u32> {
         self.restart(node)
     }
 
-    /// Expects that it ends with this exit code. With `None`, expects that it keeps running.
+    /// Expects the node to end with this exit code. With `None`, expects the node to keep running.
     fn expect_exit(&self, node: Node, code: Option<i32>) -> Result<(), ProcessError>;
 
-    /// Stops it with SIGSTOP, and returns when every thread has stopped.
+    /// Stops the node with SIGSTOP, and returns when every thread has stopped.
     fn pause(&self, node: Node) -> ProcessFuture<'_, PauseInfo>;
 
-    /// Continues it with SIGCONT, and returns when it runs.
+    /// Continues the node with SIGCONT, and returns when it runs.
     fn resume(&self, node: Node) -> ProcessFuture<'_, ResumeInfo>;
 
-    /// The latest command for a node with its result, if commands control the nodes instead of
-    /// signals.
+    /// Returns the latest command for a node with its result, if commands control the nodes instead
+    /// of signals.
     fn commanded(&self, _node: Node) -> Option<String> {
         None
     }
@@ -115,14 +117,15 @@ fn unsupported<T: Send + 'static>(node: Node, what: &'static str) -> ProcessFutu
     Box::pin(ready(Err(ProcessError::Command { node, what, done })))
 }
 
-/// What clients have sent to the nodes of a network.
+/// The traffic that clients have sent to the nodes of a network.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClientTraffic {
-    /// The times at which they opened a connection or sent data, in order. In a long run, only the
-    /// first ones.
+    /// The times at which clients opened a connection or sent data, in order. A long run keeps only
+    /// the earliest times.
     pub times: Vec<Instant>,
-    /// The Unix sockets through which nodes can be reached without the network, as they named them.
+    /// The Unix sockets through which nodes can be reached without the network, by the paths that
+    /// the nodes gave them.
     pub unix_sockets: Vec<PathBuf>,
 }
 
@@ -130,18 +133,18 @@ pub struct ClientTraffic {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ObservedCalls {
-    /// From the node that has opened them to the one that has accepted them.
+    /// The link from the node that opened the connections to the node that accepted them.
     pub link: Link,
-    /// Their number.
+    /// The number of connections.
     pub connections: u64,
-    /// When data last passed in that direction, if any did.
+    /// The time at which data last passed in that direction, if any did.
     pub last_data: Option<Instant>,
 }
 
 /// Control of the links between nodes. Cuts are counted: a link carries data again when every cut
 /// is healed.
 pub trait Network: Send + Sync {
-    /// Cuts a link. After it returns, no new data passes.
+    /// Cuts a link. After this call returns, no new data passes.
     fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError>;
 
     /// Heals one [`Network::cut`] of the same kind.
@@ -150,8 +153,8 @@ pub trait Network: Send + Sync {
     /// Heals every fault on every link.
     fn heal_all(&self);
 
-    /// A node without power sends and receives nothing, and forgets its connections. Only a network
-    /// that sees packets can do that.
+    /// Cuts or restores the power of a node. A node without power sends and receives nothing, and
+    /// forgets its connections. Only a network that sees packets can do this.
     fn set_power(&self, _node: Node, _is_on: bool) {}
 
     /// Begins or ends a fault on the packets of a link, or [`FaultKind::HELD_LINKS`]. Returns an error if
@@ -160,13 +163,14 @@ pub trait Network: Send + Sync {
         Err(LinkError::NotPossible { link })
     }
 
-    /// The number of affected packets on a link so far.
+    /// Returns the number of affected packets on a link so far.
     fn treated(&self, _link: Link) -> u64 {
         0
     }
 
-    /// Begins `late-answers` or `lost-answers` on the responses that go over these links. A network that
-    /// does not follow connections treats all their packets, and refuses a selective filter.
+    /// Begins `late-answers` or `lost-answers` on the responses that go over these links. A network
+    /// that does not track connections applies the fault to all packets on the links, and refuses a
+    /// selective filter.
     fn treat_answers(
         &self,
         links: &[Link],
@@ -191,35 +195,37 @@ pub trait Network: Send + Sync {
         }
     }
 
-    /// The number of responses on a link that faults of this kind have hit so far.
+    /// Returns the number of responses on a link that faults of this kind have hit so far.
     fn treated_answers(&self, link: Link, _how: FaultKind) -> u64 {
         self.treated(link)
     }
 
-    /// The end of the links at which the clients are, if they use this network.
+    /// Returns the node number that represents the clients in links, if clients use this network.
     fn clients(&self) -> Option<Node> {
         None
     }
 
-    /// The traffic from clients to nodes so far, if it uses this network.
+    /// Returns the traffic from clients to nodes so far, if clients use this network.
     fn client_traffic(&self) -> Option<ClientTraffic> {
         None
     }
 
-    /// Who has connected to whom so far, if the network sees packets. Clients are left out.
+    /// Returns the connections between nodes so far, if the network sees packets. Clients are left
+    /// out.
     fn observed_calls(&self) -> Vec<ObservedCalls> {
         Vec::new()
     }
 
-    /// The time at which a node last sent data to another node over an open link, if it has.
+    /// Returns the time at which a node last sent data to another node over an open link, if it
+    /// has.
     fn last_sent(&self, _node: Node) -> Option<Instant> {
         None
     }
 
-    /// The present cut of a link, if there is one; `reset` outranks `hold`.
+    /// Returns the current cut of a link, if there is one; `reset` outranks `hold`.
     fn cut_of(&self, link: Link) -> Option<Cut>;
 
-    /// The traffic that a link has carried and stopped so far.
+    /// Returns the traffic that a link has carried and stopped so far.
     fn counters(&self, link: Link) -> Counters;
 
     /// Sends a probe through a link. Returns within `limit`.

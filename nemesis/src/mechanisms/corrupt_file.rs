@@ -9,9 +9,11 @@ use std::path::{Path, PathBuf};
 use crate::rng::{FaultRng, stream};
 use crate::vocabulary::Damage;
 
-/// Flips at most one bit per this many bytes, and at most this many bits in total.
+/// The number of bytes of a file for each bit that may be flipped.
 const SPACING: u64 = 64;
+/// The maximum number of flipped bits in a file.
 const BITS_MAX: u64 = 4096;
+/// The maximum number of bytes that are cut off a file. They are kept in memory for the repair.
 const END_MAX: u64 = 16 << 20;
 
 /// The files of a node that can be damaged.
@@ -24,7 +26,7 @@ pub struct DamageTargets {
 }
 
 impl DamageTargets {
-    /// The existing files that are not empty, in order.
+    /// Returns the matching files that exist and are not empty, in order.
     pub fn found(&self) -> Result<Vec<PathBuf>, String> {
         let folder = glob::Pattern::escape(&self.folder.to_string_lossy());
         let mut found = BTreeSet::new();
@@ -40,6 +42,7 @@ impl DamageTargets {
     }
 }
 
+/// A damaged file or an emptied folder, with the data that is needed to repair it.
 pub(crate) struct DamagedFile {
     file: PathBuf,
     undo: Undo,
@@ -50,23 +53,26 @@ enum Undo {
     Bytes(BTreeMap<u64, (u8, u8)>),
     /// The new length, and the removed bytes.
     End(u64, Vec<u8>),
+    /// The path to which the deleted file was moved.
     Aside(PathBuf),
-    /// The folder that has the contents of the data folder.
+    /// The folder to which the contents of the data folder were moved.
     Emptied(PathBuf),
 }
 
 impl DamagedFile {
-    /// Repairs the file, unless it was written since: then nobody knows its right content.
+    /// Repairs the file, unless it has been written since the damage. In that case its correct
+    /// content is unknown.
     pub(crate) fn repair(&self) -> Result<(), String> {
+        // Check that the file is still as the damage left it.
         let is_left = match &self.undo {
             Undo::Bytes(bytes) => File::open(&self.file).is_ok_and(|file| {
                 let mut bytes = bytes.iter();
                 bytes.all(|(at, (_, left))| byte_at(&file, *at).is_ok_and(|now| now == *left))
             }),
             Undo::End(left, _) => fs::metadata(&self.file).is_ok_and(|now| now.len() == *left),
-            // The node may have created an empty one.
+            // The node may have created an empty file in its place.
             Undo::Aside(_) => fs::metadata(&self.file).map_or(true, |now| now.len() == 0),
-            // What a node writes before it refuses an empty folder is worth nothing.
+            // Anything that a node writes before it refuses an empty folder can be discarded.
             Undo::Emptied(_) => true,
         };
         let file = self.file.display();
@@ -101,6 +107,8 @@ impl Drop for DamagedFile {
     }
 }
 
+/// Damages a random file, or empties the data folder. Returns the means to repair it, and a
+/// description of the damage.
 pub(crate) fn damage(
     of: &DamageTargets,
     how: Damage,
@@ -151,7 +159,7 @@ fn apply_damage(
 
 fn flip_bits(file: &Path, length: u64, rng: &mut FaultRng) -> io::Result<(Undo, String)> {
     let most = (length / SPACING).clamp(1, BITS_MAX);
-    // One flip is as likely as thousands.
+    // Choose a random power of two, so that one flip is as likely as thousands.
     let count = 1_u64 << rng.between(0, most.ilog2().into());
     let bits: BTreeSet<u64> = (0..count).map(|_| rng.below(length * 8)).collect();
 
@@ -185,7 +193,8 @@ fn cut_end(file: &Path, length: u64, rng: &mut FaultRng) -> io::Result<(Undo, St
     Ok((Undo::End(left, end), done))
 }
 
-/// Where deleted data waits until the node has accepted the loss.
+/// Returns the path next to the data folder at which deleted data is kept, until the node has
+/// accepted the loss.
 fn place_aside(of: &DamageTargets) -> PathBuf {
     let name = of.folder.file_name().unwrap_or_default();
     let aside = format!("{}-deleted", name.to_string_lossy());
@@ -217,7 +226,7 @@ fn write_bytes(file: &Path, bytes: impl Iterator<Item = (u64, u8)>) -> io::Resul
 mod tests {
     use super::*;
 
-    /// A folder with data, and what of it may be damaged.
+    /// Creates a folder with data, and returns it with the files that may be damaged.
     fn data() -> (tempfile::TempDir, DamageTargets) {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("data");

@@ -1,10 +1,10 @@
-//! Whether this process should end with its terminal.
+//! Finds out whether this process should end with its terminal.
 
 use std::mem::MaybeUninit;
 use std::ptr;
 
-/// Whether this process should outlive its terminal, because it was started with SIGHUP ignored, as
-/// by `nohup`. A handler for SIGHUP would undo that.
+/// Returns whether this process should outlive its terminal, because it was started with SIGHUP
+/// ignored, as by `nohup`. A handler for SIGHUP would undo that.
 pub fn is_ignored() -> bool {
     let mut current = MaybeUninit::<libc::sigaction>::zeroed();
     // SAFETY: without a new action, the call only writes the current one.

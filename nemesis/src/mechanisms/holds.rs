@@ -1,4 +1,5 @@
-//! Held links: each direction of each connection closes and opens by itself, at random times.
+//! The timing of the `held-links` fault: each direction of each connection closes and opens by
+//! itself, at random times.
 //!
 //! ```text
 //!   n1 -> n2, requests   ──╢█╟────╢█████████████╟──╢█╟───────
@@ -6,11 +7,13 @@
 //!   n1 -> n3, requests   ─────╢████╟──╢█╟────╢██╟─╢█╟────────
 //! ```
 //!
-//! Data that arrives during a hold waits until its end, and keeps its order. So a message overtakes those
-//! of other connections, but none of its own, as in an asynchronous network of TCP streams.
+//! Data that arrives during a hold waits until the hold ends, and keeps its order. So a message
+//! overtakes the messages of other connections, but none of its own connection, as in an
+//! asynchronous network of TCP streams.
 //!
-//! The lengths are spread evenly on a logarithmic scale, because nobody knows the timers of the system.
-//! Short holds change who wins a race, and long ones let a response outlive its round or its term.
+//! The lengths of holds are spread evenly on a logarithmic scale, because the system's timers are
+//! unknown. Short holds change the outcome of races, and long holds let a response outlive its
+//! round or its term.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -20,23 +23,24 @@ use rand_chacha::ChaCha8Rng;
 use crate::rng::log_uniform;
 use crate::vocabulary::Strength;
 
-/// The longest hold is so many times the shortest. For one second, that is from a round trip on loopback.
+/// The ratio of the longest hold to the shortest. If the longest is one second, the shortest is
+/// about a round trip on loopback.
 const SPREAD: u32 = 500;
 
-/// A stream is open for so many times as long as it is held. With less, a request that needs four
+/// The ratio of a stream's open time to its held time. With less, a request that needs four
 /// messages would hardly ever finish within its timeout.
 const OPEN_FACTOR: u32 = 2;
 
-/// The fault on one link.
+/// The state of the fault on one link.
 #[derive(Debug, Default)]
 pub struct LinkHolds {
-    /// `None` without the fault.
+    /// The longest hold, or `None` while the fault is off.
     longest: Option<Duration>,
     /// The number of packets or messages that have waited so far.
     pub affected: u64,
 }
 
-/// The present or the next hold of one direction of a connection.
+/// The current or the next hold of one direction of a connection.
 #[derive(Debug, Default)]
 pub struct StreamHold(Option<Range<Instant>>);
 
@@ -50,7 +54,8 @@ impl LinkHolds {
         self.longest.is_some()
     }
 
-    /// Returns the time until which the data that a stream gets `now` must wait, if it must.
+    /// Returns the time until which data that arrives `now` must wait, or `None` if the stream is
+    /// open.
     pub fn decide(
         &mut self,
         stream: &mut StreamHold,
@@ -65,6 +70,7 @@ impl LinkHolds {
         let recent = stream.0.take().filter(|hold| hold.end >= earliest);
         let mut hold = recent.unwrap_or(earliest..earliest);
 
+        // Generate open periods and holds until a hold ends in the future.
         while hold.end <= now {
             let start = hold.end + OPEN_FACTOR * log_uniform(rng, longest / SPREAD..longest);
             hold = start..start + log_uniform(rng, longest / SPREAD..longest);
@@ -92,7 +98,7 @@ mod tests {
         holds
     }
 
-    /// The times at which a message is sent and arrives, for one message in each millisecond.
+    /// Sends one message each millisecond, and returns the times at which each is sent and arrives.
     fn send_for_five_minutes() -> Vec<(Instant, Instant)> {
         let (mut holds, mut hold) = (holds_of_a_second(), StreamHold::default());
         let (began, mut rng) = (Instant::now() + 60 * SECOND, stream(1, "test"));

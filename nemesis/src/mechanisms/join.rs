@@ -1,10 +1,11 @@
-//! Waiting for several futures at once, in their order.
+//! Helpers that wait for several futures at once, and poll them in order.
 
 use std::future::{Future, poll_fn};
 use std::task::Poll;
 
 use crate::mechanisms::BoxFuture;
 
+/// Waits for all futures, and returns their results in order.
 pub fn join_all<'a, T: Send + 'a>(
     futures: impl IntoIterator<Item = impl Future<Output = T> + Send + 'a>,
 ) -> BoxFuture<'a, Vec<T>> {

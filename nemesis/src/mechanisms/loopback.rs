@@ -1,7 +1,7 @@
 //! Loopback addresses for a cluster whose nodes all use the same ports.
 //!
-//! All of 127.0.0.0/8 belongs to this machine, and a cluster leases 127.C.0.0/16. Node `to` listens
-//! on 127.C.0.to. The proxy through which node `from` reaches it listens on 127.C.from.to.
+//! All of 127.0.0.0/8 belongs to this host, and a cluster leases 127.C.0.0/16. Node `to` listens on
+//! 127.C.0.to. The proxy through which node `from` reaches it listens on 127.C.from.to.
 //!
 //! On Linux, all these addresses work. On macOS, each must be added first. So there is only one
 //! cluster, and [`lacking`] returns the command that adds its addresses.
@@ -23,7 +23,8 @@ thread_local! {
     static PREFERRED: Cell<Option<u8>> = const { Cell::new(None) };
 }
 
-/// Makes this thread lease the cluster of an address. In a network of its own, that one is free.
+/// Makes this thread lease the cluster that `address` belongs to. In a private network, that
+/// cluster is always free.
 #[cfg(target_os = "linux")]
 pub(super) fn prefer_cluster_of(address: std::net::IpAddr) {
     if let std::net::IpAddr::V4(address) = address
@@ -47,7 +48,8 @@ impl Loopback {
     ///
     /// If other clusters use all addresses.
     pub fn lease() -> io::Result<Loopback> {
-        // Each lease follows the one before it, so that nothing of one run reaches the next.
+        // Each lease starts after the previous lease, so that no traffic of one run reaches the
+        // next.
         static NEXT: LazyLock<AtomicU64> =
             LazyLock::new(|| AtomicU64::new(RandomState::new().build_hasher().finish() >> 1));
         let all = u64::from(CLUSTERS);
@@ -64,19 +66,19 @@ impl Loopback {
         })
     }
 
-    /// The address of a node.
+    /// Returns the address of a node.
     pub fn of(&self, node: Node) -> Ipv4Addr {
         Ipv4Addr::new(127, self.cluster, 0, node)
     }
 
-    /// The address at which one node reaches another.
+    /// Returns the address at which one node reaches another.
     pub fn between(&self, from: Node, to: Node) -> Ipv4Addr {
         Ipv4Addr::new(127, self.cluster, from, to)
     }
 }
 
 /// Returns the command that adds the addresses for a cluster with this number of nodes, or `None`
-/// if this machine has them.
+/// if this host has them.
 pub fn lacking(nodes: u8) -> Option<String> {
     let mut all = (0..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
     let is_missing = |(from, to)| {

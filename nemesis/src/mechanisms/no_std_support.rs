@@ -1,4 +1,5 @@
-//! Stands in for `std` in the libraries that `nemesis/build.rs` compiles. It is no part of the crate.
+//! Replaces the parts of `std` that the preloaded libraries need. `nemesis/build.rs` compiles these
+//! libraries, and this file is not part of the crate.
 
 #[panic_handler]
 fn panic(_: &core::panic::PanicInfo) -> ! {

@@ -1,4 +1,5 @@
-//! What faults do to the packets or messages of one directed link.
+//! Decides the effect of faults on each packet or message of one directed link: loss, duplication,
+//! reordering, delay and a limited rate.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,19 +9,21 @@ use rand_chacha::rand_core::Rng;
 
 use crate::vocabulary::{FaultKind, Strength};
 
-/// A slow link drops what would wait longer.
+/// The longest wait on a rate-limited link. A packet that would wait longer is dropped.
 const BACKLOG_MAX: Duration = Duration::from_millis(200);
 
-/// How long a packet is delayed so that later ones overtake it.
+/// The delay of a reordered packet, during which later packets overtake it.
 const REORDER_DELAY: Duration = Duration::from_millis(5);
 
+/// The packet faults that are active on one link, named after Linux's network emulator.
 #[derive(Debug, Default)]
 pub struct Netem {
     all: BTreeMap<FaultKind, Strength>,
     /// The number of affected packets so far.
     pub affected: u64,
-    /// When the previous packet has left a slow link.
+    /// The time at which the previous packet has left a rate-limited link.
     free: Option<Instant>,
+    /// The time at which the latest in-order packet is due.
     last: Option<Instant>,
 }
 
@@ -37,7 +40,7 @@ impl Netem {
         self.all.clear();
     }
 
-    /// Only a switch asks for them.
+    /// Returns the active faults. Only the virtual network needs this.
     #[cfg(target_os = "linux")]
     pub fn kinds(&self) -> impl Iterator<Item = FaultKind> {
         self.all.keys().copied()
@@ -49,15 +52,17 @@ impl Netem {
         self.last = None;
     }
 
+    /// Decides at random whether a fault with a percentage hits the next packet.
     pub fn hits(&self, how: FaultKind, rng: &mut ChaCha8Rng) -> bool {
         let strength = self.all.get(&how).map(|strength| strength.number());
         strength.is_some_and(|percent| rng.next_u32() % 100 < percent)
     }
 
-    /// How often a packet of this length passes, and when, unless it does so at once.
+    /// Returns how many copies of a packet of this length are delivered, and when. A time of `None`
+    /// means at once.
     pub fn decide(&mut self, bytes: usize, rng: &mut ChaCha8Rng) -> (u32, Option<Instant>) {
         if self.all.is_empty() {
-            // Earlier ones may still be late.
+            // Packets that were delayed before the heal may still be waiting, so stay behind them.
             return (1, self.last.filter(|last| *last > Instant::now()));
         }
 
@@ -77,6 +82,7 @@ impl Netem {
                 self.affected += 1;
                 return (0, None);
             }
+            // The speed is in kB/s.
             due = start + Duration::from_secs_f64(bytes as f64 / (1e3 * f64::from(speed)));
             self.free = Some(due);
         }
@@ -97,7 +103,7 @@ impl Netem {
     }
 }
 
-/// So many milliseconds, plus or minus half.
+/// Returns a random delay of `mean_ms` milliseconds, plus or minus half.
 pub fn draw_delay(mean_ms: u32, rng: &mut ChaCha8Rng) -> Duration {
     let share = 0.5 + f64::from(rng.next_u32()) / f64::from(u32::MAX);
     Duration::from_millis(mean_ms.into()).mul_f64(share)

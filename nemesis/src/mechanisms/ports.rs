@@ -27,7 +27,7 @@ pub struct PortLease {
 }
 
 impl PortLease {
-    /// The address to listen on.
+    /// Returns the address to listen on.
     pub fn address(&self) -> SocketAddr {
         (Ipv4Addr::LOCALHOST, self.port).into()
     }
@@ -56,8 +56,8 @@ pub fn lease(count: usize) -> io::Result<Vec<PortLease>> {
 
 fn try_lease(port: u16) -> Option<PortLease> {
     let _claim = claim::port(port)?;
-    // The test must not listen: a process that another thread starts has a copy of the socket until
-    // it runs its program, and would keep the port from the node.
+    // Test the port without listening. A process that another thread starts has a copy of the
+    // socket until it runs its program, and would keep the port from the node.
     let socket = tokio::net::TcpSocket::new_v4().ok()?;
     socket.set_reuseaddr(true).ok()?;
     socket.bind((Ipv4Addr::LOCALHOST, port).into()).ok()?;

@@ -3,7 +3,8 @@
 use std::io;
 use std::thread::{self, JoinHandle};
 
-/// Dropping this drops `input`, which must end the thread, and then waits for the thread.
+/// A thread with its input. Dropping the worker drops `input`, which must end the thread, and then
+/// waits for the thread.
 #[derive(Debug)]
 pub(super) struct Worker<T> {
     pub input: Option<T>,

@@ -1,9 +1,10 @@
-//! Claims on Linux: abstract Unix sockets, which leave no files.
+//! Claims ports and loopback addresses on Linux, so that no other process of Tribunal uses them. A
+//! claim is an abstract Unix socket, which leaves no file.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixListener};
 
-/// Held by one process, and released when it ends.
+/// A claim that only one process can hold. The kernel releases it when that process ends.
 pub(crate) type Claim = UnixListener;
 
 pub(crate) fn port(port: u16) -> Option<Claim> {

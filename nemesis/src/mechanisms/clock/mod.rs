@@ -1,9 +1,9 @@
-//! Changes the time of day for a single node on this machine, without root.
+//! Changes the time of day for a single node on this host, without root.
 //!
-//! Every process of the node loads a library before the C library, which answers requests for the
-//! time. The offset is on a memory page that all these processes share, so a change is effective at
-//! once. On the same page they count how often they read the time, and how often it was wrong. That
-//! is the evidence.
+//! Every process of the node loads a library before the C library. This library answers requests
+//! for the time. The offset is on a memory page that all these processes share, so a change is
+//! effective at once. On the same page, the processes count how often they read the time, and how
+//! often it was wrong. These counts are the evidence for the fault.
 //!
 //! ```text
 //!   harness ── set ──> page <── how far off? ── library <── what time is it? ── node
@@ -31,7 +31,7 @@ use nix::time::{ClockId, clock_gettime};
 
 use crate::vocabulary::ClockChange;
 
-// Only the library uses the words of a process.
+// Some constants of the page are used only by the preloaded library.
 #[allow(dead_code)]
 mod page;
 mod preload_support;
@@ -48,7 +48,7 @@ const PAGE_VARIABLE: &str = "TRIBUNAL_CLOCK";
 
 const PRELOAD: &str = "LD_PRELOAD";
 
-/// The clock of one node. It is correct until it is [set](FakeClock::set).
+/// The clock of one node. The clock is correct until it is [set](FakeClock::set).
 #[derive(Debug)]
 pub struct FakeClock {
     library: PathBuf,
@@ -56,7 +56,7 @@ pub struct FakeClock {
     page: File,
 }
 
-/// How often the processes of a node have read the time.
+/// The counts of how often the processes of a node have read the time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClockReads {
     /// The number of reads.
@@ -68,7 +68,7 @@ pub struct ClockReads {
 }
 
 impl ClockReads {
-    /// The difference to an earlier count.
+    /// Returns the reads that were added since the earlier count `before`.
     pub fn since(mut self, before: &ClockReads) -> ClockReads {
         self.told = self.told.saturating_sub(before.told);
         self.moved = self.moved.saturating_sub(before.moved);
@@ -91,7 +91,7 @@ impl FakeClock {
             return Err(format!("this program cannot change clocks: {NO_LIBRARY}"));
         }
         let (library, path) = (folder.join("clock.so"), folder.join("clock"));
-        // Both characters separate libraries.
+        // Spaces and colons both separate the libraries in `LD_PRELOAD`.
         if library.to_string_lossy().contains([' ', ':']) {
             return Err(format!(
                 "expected a folder without spaces and colons, because LD_PRELOAD cannot contain \
@@ -114,6 +114,8 @@ impl FakeClock {
 
     /// Gives this clock to a command and to all processes that it starts.
     pub fn give_to(&self, command: &mut Command) {
+        // Keep the libraries that are already preloaded. The command's own setting overrides the
+        // inherited one.
         let given = command.get_envs().find(|(name, _)| *name == PRELOAD);
         let given = given.map(|(_, value)| value.map(OsString::from));
         let before = given.unwrap_or_else(|| std::env::var_os(PRELOAD));
@@ -131,12 +133,14 @@ impl FakeClock {
         let (ahead, gain, sway) = match change {
             None => (0, 0, 0),
             Some(ClockChange::Jump(ms)) => (ms * MS, 0, 0),
+            // The gain is in parts per million.
             Some(ClockChange::Drift(percent)) => (0, i64::from(percent) * 10_000, 0),
             Some(ClockChange::Strobe(ms)) => (0, 0, i64::from(ms) * MS),
         };
         let now = clock_gettime(ClockId::CLOCK_MONOTONIC)?;
         let since = now.tv_sec() * 1_000 * MS + now.tv_nsec();
         let version = self.read_word(page::VERSION)?;
+        // The version is a sequence lock: while it is odd, readers retry.
         self.write_word(page::VERSION, version + 1)?;
         for (place, value) in [
             (page::AHEAD, ahead),
@@ -149,7 +153,7 @@ impl FakeClock {
         self.write_word(page::VERSION, version + 2)
     }
 
-    /// How often the node's processes have read the time so far.
+    /// Returns how often the node's processes have read the time so far.
     pub fn seen(&self) -> io::Result<ClockReads> {
         let mut bytes = [0; page::BYTES];
         self.page.read_exact_at(&mut bytes, 0)?;
@@ -190,7 +194,7 @@ impl Drop for FakeClock {
 
 /// Returns why the clocks of these programs cannot be changed, or `None` if they can.
 pub fn lacking(programs: &[PathBuf]) -> Option<String> {
-    // The answer is the same for the whole run.
+    // The result of the probe is the same for the whole run.
     static LACKING: OnceLock<Option<String>> = OnceLock::new();
     let reached = || {
         let folder = std::env::temp_dir().join(format!("tribunal-clock-{}", std::process::id()));
@@ -270,7 +274,7 @@ mod tests {
         assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 0);
     }
 
-    /// C++ waits for a `future` by this call.
+    /// Waits on a futex until a time of day, as C++ does for a `future`.
     fn wait_until(at: nix::libc::timespec) {
         const BY_TIME_OF_DAY: i32 = nix::libc::FUTEX_WAIT_BITSET | nix::libc::FUTEX_CLOCK_REALTIME;
         let number = nix::libc::SYS_futex;
@@ -279,7 +283,7 @@ mod tests {
         unsafe { nix::libc::syscall(number, &word, BY_TIME_OF_DAY, 0, &at, none, -1_i64) };
     }
 
-    /// Runs itself once more, as a node.
+    /// The test runs its own program again, as a node with a wrong clock.
     #[test]
     fn a_wait_until_a_time_of_day_takes_as_long_as_on_a_true_clock() {
         if std::env::var_os("TRIBUNAL_CLOCK").is_some() {

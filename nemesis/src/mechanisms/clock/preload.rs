@@ -1,8 +1,8 @@
 //! The library that changes a node's clock. `nemesis/build.rs` compiles it, the harness contains
 //! it, and the node's processes load it before the C library (`LD_PRELOAD`).
 //!
-//! It shifts the time of day as described by the page in the file `TRIBUNAL_CLOCK`. A wait until a
-//! time of day still ends at the true time, and monotonic clocks are untouched.
+//! The library shifts the time of day as described by the page in the file `TRIBUNAL_CLOCK`. A wait
+//! until a time of day still ends at the true time, and monotonic clocks are untouched.
 
 #![no_std]
 
@@ -64,6 +64,7 @@ unsafe extern "C" {
     ) -> c_int;
 }
 
+/// `RTLD_NEXT`, which looks a symbol up in the libraries that were loaded after this one.
 const NEXT: *mut c_void = -1_isize as *mut c_void;
 const READ_WRITE_CLOEXEC: c_int = 0o2 | 0o2_000_000;
 const MAY_READ_WRITE: c_int = 1 | 2;
@@ -72,7 +73,7 @@ const SHARED: c_int = 1;
 const REALTIME: c_int = 0;
 const MONOTONIC: c_int = 1;
 const ABSOLUTE: c_int = 1;
-/// Other clocks of the time of day: coarse, alarm and TAI.
+/// The clocks that tell the time of day: real-time, coarse, alarm and TAI.
 const OF_DAY: [c_int; 4] = [REALTIME, 5, 8, 11];
 
 const ENOSYS: c_int = 38;
@@ -88,10 +89,11 @@ const FUTEX: c_long = 202;
 #[cfg(not(target_arch = "x86_64"))]
 const FUTEX: c_long = 98;
 
-/// Tells absolute times of day from others: no machine has run for this many seconds.
+/// A number of seconds that separates times of day from monotonic times: no host has been up this
+/// long.
 const LONG_AGO: i64 = 1_000_000_000;
 
-/// Null if the node has no page.
+/// The shared page, or null if the node has none.
 static PAGE: AtomicPtr<AtomicU64> = AtomicPtr::new(null_mut());
 /// This process's index on the page; 0 until it reads the clock.
 static READER: AtomicUsize = AtomicUsize::new(0);
@@ -102,6 +104,7 @@ static READER: AtomicUsize = AtomicUsize::new(0);
 static BEGIN: extern "C" fn() = begin;
 
 extern "C" fn begin() {
+    // Look up the real functions now, before an allocator or another thread can need them.
     let others = [
         &CLOCK_GETTIME,
         &CLOCK_NANOSLEEP,
@@ -130,13 +133,13 @@ extern "C" fn begin() {
     }
 }
 
-/// A forked process has its own counters.
+/// Runs in the child after a fork, so that the child gets its own counters.
 extern "C" fn reset_reader() {
     READER.store(0, Relaxed);
 }
 
-/// A function of the C library, found at the start: a look-up may allocate, and an allocator may
-/// ask for the time.
+/// The name and address of a function of the C library. The address is looked up at the start,
+/// because a look-up may allocate, and an allocator may ask for the time.
 struct RealFn(&'static CStr, AtomicPtr<c_void>);
 
 impl RealFn {
@@ -157,7 +160,7 @@ impl RealFn {
         found
     }
 
-    /// `None` if the function does not exist or was not looked up yet.
+    /// Returns the address, or `None` if the function does not exist or was not looked up yet.
     fn found(&self) -> Option<*mut c_void> {
         let found = self.1.load(Relaxed);
         (!found.is_null()).then_some(found)
@@ -179,15 +182,18 @@ macro_rules! real {
     };
 }
 
+/// Reads the true time of a clock.
 fn read(clock: c_int, time: *mut Timespec) -> c_int {
     type Read = extern "C" fn(c_int, *mut Timespec) -> c_int;
     match CLOCK_GETTIME.found() {
         Some(_) => real!(CLOCK_GETTIME(clock, time): Read),
+        // The real function is not known yet, and a look-up from here could recurse. Ask the
+        // kernel.
         None => raw_syscall(READ_CLOCK, [clock.into(), time as c_long, 0, 0, 0, 0]) as c_int,
     }
 }
 
-/// Asks the kernel without the C library. What is below zero is an error.
+/// Makes a system call without the C library. A negative result is an error.
 fn raw_syscall(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) -> c_long {
     let done: c_long;
     // SAFETY: the arguments are those of a call that the program makes.
@@ -222,6 +228,7 @@ fn raw_syscall(number: c_long, [one, two, three, four, five, six]: [c_long; 6]) 
     done
 }
 
+/// Returns the current offset of the time of day, in nanoseconds.
 fn ahead(words: *const AtomicU64) -> i64 {
     let mut now = ZERO;
     read(MONOTONIC, &mut now);
@@ -239,6 +246,7 @@ fn ahead(words: *const AtomicU64) -> i64 {
             now,
         );
         fence(Acquire);
+        // Retry if the harness was writing the words in the meantime.
         if version % 2 == 0 && word(page::VERSION).load(Relaxed) == version {
             return ahead;
         }
@@ -246,12 +254,14 @@ fn ahead(words: *const AtomicU64) -> i64 {
     }
 }
 
+/// Counts one read of the time in this process's slot on the page.
 fn count(words: *const AtomicU64, is_skewed: bool) {
-    // SAFETY: as above.
+    // SAFETY: the page covers all indices and is never unmapped.
     let word = |place: usize| unsafe { &*words.add(place) };
     let mut reader = READER.load(Relaxed);
+    // On the first read, take a slot by process id.
     if reader == 0 {
-        // SAFETY: it has no preconditions.
+        // SAFETY: `getpid` has no preconditions.
         let pid = unsafe { getpid() } as usize;
         reader = page::READERS + 3 * (pid % page::READERS_MAX);
         word(reader + page::PID).store(pid as u64, Relaxed);
@@ -271,6 +281,7 @@ fn add_nanos(time: Timespec, by: i64) -> Timespec {
     }
 }
 
+/// Reads a time of day, adds the node's offset, and counts the read.
 fn of_day(clock: c_int, time: &mut Timespec) -> c_int {
     let done = read(clock, time);
     let words = PAGE.load(Relaxed);
@@ -293,7 +304,8 @@ pub extern "C" fn clock_gettime(clock: c_int, time: *mut Timespec) -> c_int {
 
 #[unsafe(no_mangle)]
 pub extern "C" fn gettimeofday(time: *mut Timeval, zone: *mut c_void) -> c_int {
-    // SAFETY: as above. The C library also fills the zone with zeros.
+    // SAFETY: the pointers belong to the caller, and the C library would write to them too. The C
+    // library also fills the zone with zeros.
     unsafe {
         if !zone.is_null() {
             zone.cast::<u64>().write_unaligned(0);
@@ -311,7 +323,7 @@ pub extern "C" fn gettimeofday(time: *mut Timeval, zone: *mut c_void) -> c_int {
 pub extern "C" fn time(time: *mut c_long) -> c_long {
     let mut now = ZERO;
     of_day(REALTIME, &mut now);
-    // SAFETY: as above.
+    // SAFETY: the pointer belongs to the caller, and the C library would write to it too.
     if let Some(time) = unsafe { time.as_mut() } {
         *time = now.seconds as c_long;
     }
@@ -321,7 +333,7 @@ pub extern "C" fn time(time: *mut c_long) -> c_long {
 #[unsafe(no_mangle)]
 pub extern "C" fn timespec_get(time: *mut Timespec, base: c_int) -> c_int {
     const UTC: c_int = 1;
-    // SAFETY: as above.
+    // SAFETY: the pointer belongs to the caller, and the C library would write to it too.
     let time = unsafe { time.as_mut() }.filter(|_| base == UTC);
     let done = time.map(|time| of_day(REALTIME, time));
     if done == Some(0) { base } else { 0 }
@@ -332,13 +344,14 @@ fn real_time(until: *const Timespec) -> Timespec {
     // SAFETY: the pointer belongs to the caller, and the C library would read it too.
     let until = unsafe { *until };
     let words = PAGE.load(Relaxed);
+    // A small deadline belongs to a monotonic clock, which is not shifted.
     match until.seconds < LONG_AGO || words.is_null() {
         true => until,
         false => add_nanos(until, -ahead(words)),
     }
 }
 
-/// Functions whose last argument is an absolute deadline.
+/// Defines wrappers for functions whose last argument is an absolute deadline.
 macro_rules! waits {
     ($($real:ident = $name:ident($($value:ident: $kind:ty),+) -> $result:ty;)*) => {
         static WAITS: &[&RealFn] = &[$(&$real),*];
@@ -379,8 +392,9 @@ waits! {
     MQ_TIMEDRECEIVE = mq_timedreceive(queue: c_int, text: *mut c_void, length: usize, rank: *mut c_int) -> c_long;
 }
 
-/// C++ waits for a `future` by this call. Arguments that the caller did not give are ignored by the
-/// kernel. The C library's function is not looked up: allocators call this while they begin.
+/// Wraps `syscall` to convert the deadline of a futex wait, which C++ uses for a `future`. The
+/// kernel ignores arguments that the caller did not give. The C library's function is not looked
+/// up, because allocators call it while they initialise.
 #[unsafe(no_mangle)]
 pub extern "C" fn syscall(
     number: c_long,
@@ -392,12 +406,15 @@ pub extern "C" fn syscall(
     six: c_long,
 ) -> c_long {
     const BY_TIME_OF_DAY: c_long = 256;
+    // For a futex wait, `two` is the operation and `four` points to the deadline.
     let is_until = number == FUTEX && two & BY_TIME_OF_DAY != 0 && four != 0;
     let real_time = is_until.then(|| real_time(four as *const Timespec));
     let four = real_time.as_ref().map_or(four, |it| from_ref(it) as c_long);
     match raw_syscall(number, [one, two, three, four, five, six]) {
+        // The kernel returns an error as a small negative number, which C callers expect in
+        // `errno`.
         error @ -4095..0 => {
-            // SAFETY: each thread has this word.
+            // SAFETY: each thread has its own `errno`.
             unsafe { *__errno_location() = -error as c_int };
             -1
         }
@@ -419,7 +436,7 @@ pub extern "C" fn clock_nanosleep(
         extern "C" fn(c_int, c_int, *const Timespec, *mut Timespec) -> c_int)
 }
 
-/// Functions that set a timer.
+/// Defines wrappers for functions that set a timer.
 macro_rules! timers {
     ($($real:ident = $name:ident($timer:ty);)*) => { $(
         #[unsafe(no_mangle)]
@@ -442,7 +459,8 @@ timers! {
     TIMER_SETTIME = timer_settime(*mut c_void);
 }
 
-/// What a timer is set to, if that is a time of day.
+/// Converts the setting of a timer to the kernel's time. Returns `None` unless the setting is an
+/// absolute time.
 fn real_timer(flags: c_int, new: *const Itimerspec) -> Option<Itimerspec> {
     let is_until = flags & ABSOLUTE != 0 && !new.is_null();
     // SAFETY: the pointer belongs to the caller, and the C library would read it too.

@@ -1,4 +1,5 @@
-//! Detects programs that cannot load a library, by their files (ELF, see `man 5 elf`).
+//! Detects programs that will not load the clock library, by inspecting their files (ELF, see
+//! `man 5 elf`).
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};
@@ -8,9 +9,10 @@ use std::path::{Path, PathBuf};
 /// The name in the header of a Go program's build information (Go's package `debug/buildinfo`).
 const GO_HEADER_NAME: &[u8] = b" Go buildinf:";
 
+/// `PT_INTERP`, the type of the segment that names the loader.
 const INTERPRETER: u32 = 3;
 
-/// The reason why a program's clock cannot be changed, as far as its file shows.
+/// Returns why a program's clock cannot be changed, as far as its file shows.
 pub(super) fn why_no_preload(program: &Path) -> Option<String> {
     let name = program.file_name().unwrap_or_default().to_string_lossy();
     // The header is aligned to 16 bytes.
@@ -30,7 +32,8 @@ pub(super) fn why_no_preload(program: &Path) -> Option<String> {
     Some(format!("{name} {why} ({})", program.display()))
 }
 
-/// The name alone proves nothing: this program contains it too, and it runs the built-in nodes.
+/// Returns whether 16 bytes are the header of Go's build information. The name proves nothing by
+/// itself: Tribunal's own program contains it too, and runs the built-in nodes.
 fn is_go_header(bytes: &[u8]) -> bool {
     match bytes {
         // The size of a pointer and the flags follow the name.
@@ -39,7 +42,8 @@ fn is_go_header(bytes: &[u8]) -> bool {
     }
 }
 
-/// The loader of a program, or `None` if it needs none. A script uses the loader of its shell.
+/// Returns the loader of a program, or `None` if it needs none. A script uses the loader of its
+/// shell.
 fn find_loader(program: &Path) -> io::Result<Option<String>> {
     let file = File::open(program)?;
     let mut begin = [0; 64];
@@ -49,8 +53,10 @@ fn find_loader(program: &Path) -> io::Result<Option<String>> {
             _ => Err(io::ErrorKind::InvalidData.into()),
         };
     }
+    // The numbers in the file are little-endian.
     let add = |sum, byte: &u8| sum << 8 | u64::from(*byte);
     let number = |bytes: &[u8]| bytes.iter().rfold(0, add);
+    // The 64-bit ELF header has the offset, the entry size and the count of the program headers.
     let (first, size) = (number(&begin[32..40]), number(&begin[54..56]));
     for place in 0..number(&begin[56..58]) {
         let mut segment = [0; 56];
@@ -58,6 +64,7 @@ fn find_loader(program: &Path) -> io::Result<Option<String>> {
         if number(&segment[..4]) != u64::from(INTERPRETER) {
             continue;
         }
+        // A program header has the segment's offset at byte 8, and its size at byte 32.
         let mut name = vec![0; number(&segment[32..40]).min(4096) as usize];
         file.read_exact_at(&mut name, number(&segment[8..16]))?;
         return Ok(Some(String::from_utf8_lossy(&name).into_owned()));
@@ -65,6 +72,7 @@ fn find_loader(program: &Path) -> io::Result<Option<String>> {
     Ok(None)
 }
 
+/// Returns the interpreter in a script's `#!` line.
 fn shebang(file: &File) -> io::Result<Option<PathBuf>> {
     let mut line = Vec::new();
     BufReader::new(file).read_until(b'\n', &mut line)?;
@@ -73,11 +81,13 @@ fn shebang(file: &File) -> io::Result<Option<PathBuf>> {
     Ok(words.split_whitespace().next().map(PathBuf::from))
 }
 
-/// Whether a program gets rights from its file that its user lacks (`AT_SECURE` in `man 3 getauxval`).
+/// Returns whether a program gets rights from its file that its user lacks (`AT_SECURE` in
+/// `man 3 getauxval`).
 #[cfg(target_os = "linux")]
 fn has_privileges(program: &Path) -> bool {
     use std::os::unix::ffi::OsStrExt;
     use std::os::unix::fs::MetadataExt;
+    // The set-user-ID and set-group-ID bits.
     let gets_id = fs::metadata(program).is_ok_and(|about| about.mode() & 0o6000 != 0);
     let path = std::ffi::CString::new(program.as_os_str().as_bytes()).unwrap_or_default();
     let name = c"security.capability";

@@ -1,4 +1,5 @@
-//! Intercepted calls and their files.
+//! The file system calls that the harness intercepts, the filters by which faults select them, and
+//! look-ups of their files in `/proc`.
 
 use std::fs::{self, File, Metadata};
 use std::os::unix::fs::{FileExt, MetadataExt};
@@ -16,7 +17,7 @@ pub(super) const PAGE: u64 = 4096;
 
 pub(super) const EMPTY: [u8; PAGE as usize] = [0; PAGE as usize];
 
-/// How often a file is read again if it changes in the meantime.
+/// The maximum number of attempts to read a file that keeps changing.
 pub(super) const READS_MAX: usize = 20;
 
 /// The identity of a file, which survives a rename.
@@ -24,7 +25,8 @@ pub(super) const READS_MAX: usize = 20;
 pub(super) struct FileId {
     device: u64,
     pub inode: u64,
-    /// A new file often gets the inode of a deleted one.
+    /// The creation time, which is needed because a new file often gets the inode of a deleted
+    /// file.
     pub created: Option<SystemTime>,
 }
 
@@ -38,14 +40,14 @@ impl FileId {
     }
 }
 
-/// A call, as far as faults choose by it.
+/// An intercepted call, with the details by which faults select it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum FileCall {
     /// A sync of one file, or of unknown files.
     Sync(Option<OpenFile>),
     Write(WriteCall),
     Read(OpenFile),
-    /// One that neither syncs nor writes.
+    /// A call that is none of the other kinds.
     Other,
 }
 
@@ -53,18 +55,21 @@ pub(crate) enum FileCall {
 #[derive(Debug)]
 pub(crate) struct NameChange {
     pub action: FileAction,
-    /// The name that comes or goes. Of a rename, it is the new one.
+    /// The name that is created or deleted. For a rename, this is the new name.
     pub path: PathBuf,
 }
 
 /// The calls that a fault waits for.
 #[derive(Clone, Debug)]
 pub(crate) enum AwaitedCalls {
+    /// The syncs, writes or reads that match a filter.
     OnData(CallFilter),
-    /// Those with this action, on these files or else on any.
+    /// The calls with this action, on the files that match the pattern. Without a pattern, any file
+    /// matches.
     OnNames(FileAction, Option<Pattern>),
 }
 
+/// A file descriptor of another process.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OpenFile {
     pub process: u32,
@@ -85,15 +90,15 @@ pub(crate) struct WriteCall {
 pub struct CallFilter {
     /// The kind of call.
     pub call: DiskCall,
-    /// Only calls that make a file longer.
+    /// True if only calls that make a file longer are affected.
     pub only_longer: bool,
-    /// The files; all if not given.
+    /// A pattern for the affected files. `None` selects all files.
     pub file: Option<Pattern>,
 }
 
 /// Reads bytes from the memory of a process.
 pub(super) fn read_memory(process: u32, address: u64, length: u64) -> Option<Vec<u8>> {
-    // Linux writes no more in one call.
+    // Linux writes at most this many bytes in one call.
     let mut bytes = vec![0; length.min(0x7fff_f000) as usize];
     let memory = File::open(format!("/proc/{process}/mem")).ok()?;
     memory.read_exact_at(&mut bytes, address).ok()?;
@@ -110,12 +115,13 @@ impl OpenFile {
         })
     }
 
-    /// The link to it in `/proc`.
+    /// Returns the link to the file in `/proc`.
     pub fn proc_link(self) -> PathBuf {
         format!("/proc/{}/fd/{}", self.process, self.number).into()
     }
 
-    /// What the kernel knows of it.
+    /// Returns the metadata of the file. For a file in an overlay, uses the copy in the upper
+    /// layer.
     pub fn metadata(self) -> Option<Metadata> {
         let seen = fs::metadata(self.proc_link()).ok()?;
         if !seen.is_file() {
@@ -124,7 +130,9 @@ impl OpenFile {
         Some(self.metadata_in_layer().unwrap_or(seen))
     }
 
-    /// An overlay shows other numbers for a file than its layer in the data folder has.
+    /// Returns the metadata of the file's copy in the upper layer of an overlay, if it is in such a
+    /// layer. The overlay shows other device and inode numbers than the layer in the data folder
+    /// has.
     fn metadata_in_layer(self) -> Option<Metadata> {
         let view = ContainerView::of(self.process)?;
         loop {
@@ -142,18 +150,18 @@ impl OpenFile {
         }
     }
 
-    /// Where it is.
+    /// Returns the path at which the harness finds the file.
     pub fn path(self) -> Option<PathBuf> {
         let path = fs::read_link(self.proc_link()).ok()?;
         Some(outside_path(self.process, path))
     }
 
-    /// Whether a part of this range has no room on the disk yet.
+    /// Returns whether a part of the range has no blocks on the disk yet.
     #[cfg(target_os = "linux")]
     fn has_hole(self, about: &Metadata, from: u64, to: u64) -> bool {
         use nix::unistd::{Whence, lseek};
 
-        // What `fallocate` has reserved counts as a hole too, and has its room.
+        // Space that `fallocate` has reserved is reported as a hole too, but it has its blocks.
         if about.blocks() * 512 >= about.len() {
             return false;
         }
@@ -169,7 +177,7 @@ impl OpenFile {
         false
     }
 
-    /// The flags with which it was opened, and the current position.
+    /// Returns the flags with which the file was opened, and the current position.
     pub fn flags_and_position(self) -> Option<(i32, u64)> {
         let about = format!("/proc/{}/fdinfo/{}", self.process, self.number);
         let about = fs::read_to_string(about).ok()?;
@@ -180,17 +188,20 @@ impl OpenFile {
 }
 
 impl WriteCall {
-    /// Where it begins in the file.
+    /// Returns the offset in the file at which the write begins.
     pub fn offset(self) -> Option<u64> {
         if self.at.is_some() {
             return self.at;
         }
         match self.open.flags_and_position() {
             Some((flags, position)) if flags & libc::O_APPEND == 0 => Some(position),
+            // An append goes to the end of the file, whatever the position is.
             _ => Some(self.open.metadata()?.len()),
         }
     }
 
+    /// Returns whether the write needs new space on the disk, because it extends the file or fills
+    /// a hole.
     fn needs_room(self) -> bool {
         let (Some(about), Some(place)) = (self.open.metadata(), self.offset()) else {
             return false;
@@ -201,13 +212,14 @@ impl WriteCall {
 }
 
 impl CallFilter {
+    /// Returns whether the filter selects every sync, even outside the data folder.
     fn are_any_syncs(&self) -> bool {
         *self == CallFilter::default()
     }
 
     pub(super) fn matches(&self, call: FileCall, folder: &Path) -> bool {
         let open = match (self.call, call) {
-            // It may be a sync of any file.
+            // The file is unknown, so the sync may cover any file.
             (DiskCall::Sync, FileCall::Sync(None)) => return true,
             (DiskCall::Sync, FileCall::Sync(Some(open))) => open,
             (DiskCall::Write, FileCall::Write(write))
@@ -242,7 +254,7 @@ impl AwaitedCalls {
     }
 }
 
-/// Whether a file is in the folder, and matches the pattern if there is one.
+/// Returns whether a file is in `folder`, and matches the pattern if there is one.
 fn is_named(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
     let Ok(name) = path.strip_prefix(folder) else {
         return false;
@@ -251,7 +263,8 @@ fn is_named(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
         return is_of_kind(name, kind);
     }
 
-    // The file name is enough, unless several files share it.
+    // A pattern may give just the file name. The path is only needed if several files share that
+    // name.
     let last = Path::new(name.file_name().unwrap_or_default());
     pattern.is_none_or(|pattern| pattern.matches_path(name) || pattern.matches_path(last))
 }

@@ -1,4 +1,5 @@
-//! The files of a process in a container, as the harness finds them in the node's data folder.
+//! Maps the paths of a process in a container to the paths at which the harness finds these files
+//! in the node's data folder.
 //!
 //! ```text
 //!   the process sees      the harness sees
@@ -6,8 +7,9 @@
 //!   /var/lib/db/log       data/volumes/orders/log
 //! ```
 //!
-//! A container has the table for that in [`TABLE`]. So the programs that start it, which share its
-//! filter and not its paths, are told apart by their root folder.
+//! Each container has the table for this mapping in [`TABLE`]. The programs that start a container
+//! share its system call filter but not its paths. Their root folder has no table, which tells them
+//! apart.
 //!
 //! Code for disks must take every path of a process from `OpenFile` or `SystemCall`, which apply this table.
 
@@ -21,15 +23,16 @@ use std::path::{Path, PathBuf};
 
 use crate::mechanisms::container_paths::{LAYERS, below, join, resolve_within};
 
-/// The file in a container that has the text of [`write_table`].
+/// The file in a container that holds the output of [`write_table`].
 pub const TABLE: &str = "/.tribunal/mounts";
 
 /// A mount of a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerMount {
-    /// Its path in the container, without symbolic links.
+    /// The path of the mount in the container, without symbolic links.
     pub inside: PathBuf,
-    /// The place in the node's data folder that takes its changes, unless it is no part of the disk.
+    /// The path in the node's data folder that receives the changes to the mount. `None` if the
+    /// mount is not part of the node's disk.
     pub outside: Option<PathBuf>,
 }
 
@@ -39,7 +42,7 @@ pub(super) struct ContainerView {
     mounts: Vec<ContainerMount>,
 }
 
-/// The content of [`TABLE`]: both paths of each mount, each with a zero at its end.
+/// Returns the content of [`TABLE`]: both paths of each mount, each followed by a zero byte.
 pub fn write_table(mounts: &[ContainerMount]) -> Vec<u8> {
     let mut table = Vec::new();
     for mount in mounts {
@@ -62,13 +65,13 @@ fn read_table(table: &[u8]) -> Vec<ContainerMount> {
     paths.as_chunks().0.iter().map(read_mount).collect()
 }
 
-/// Whether a path is in the upper layer of an overlay.
+/// Returns whether a path is in the upper layer of an overlay.
 pub(super) fn is_layered(path: &Path) -> bool {
     path.iter().any(|name| name == LAYERS)
 }
 
 impl ContainerView {
-    /// `None` if the process runs in no container.
+    /// Returns the view of a process, or `None` if the process is not in a container.
     pub fn of(process: u32) -> Option<ContainerView> {
         let root = PathBuf::from(format!("/proc/{process}/root"));
         let table = fs::read(below(&root, Path::new(TABLE))).ok()?;
@@ -78,23 +81,25 @@ impl ContainerView {
         })
     }
 
-    /// Replaces the symbolic links in a path of the process.
+    /// Resolves the symbolic links in a path of the process.
     pub fn resolve(&self, inside: &Path) -> PathBuf {
         resolve_within(&self.root, inside)
     }
 
-    /// The way to a resolved path through the container's own mounts. Changes must take this one,
-    /// because an overlay does not notice those of its layers.
+    /// Returns a path that reaches `inside` through the container's own mounts. Changes must use
+    /// this path, because an overlay does not notice direct changes to its layers.
     pub fn through_mounts(&self, inside: &Path) -> PathBuf {
         below(&self.root, inside)
     }
 
-    /// The place of a resolved path in the data folder, or else the way to it.
+    /// Returns the location of a resolved path in the data folder. For a path outside the disk,
+    /// falls back to the path through the container's mounts.
     pub fn outside(&self, inside: &Path) -> PathBuf {
         let covering = self
             .mounts
             .iter()
             .filter(|it| inside.starts_with(&it.inside));
+        // The innermost mount, which has the longest path, wins.
         let Some(mount) = covering.max_by_key(|it| it.inside.as_os_str().len()) else {
             // A socket or a pipe has no path.
             return inside.to_owned();
@@ -107,12 +112,12 @@ impl ContainerView {
     }
 }
 
-/// Whether a process runs in a container.
+/// Returns whether a process runs in a container.
 pub(in crate::mechanisms) fn is_contained(process: u32) -> bool {
     ContainerView::of(process).is_some()
 }
 
-/// The place at which the harness finds a resolved path of a process.
+/// Returns the path at which the harness finds a resolved path of a process.
 pub(super) fn outside_path(process: u32, path: PathBuf) -> PathBuf {
     match ContainerView::of(process) {
         Some(view) => view.outside(&path),

@@ -13,13 +13,13 @@ use super::container::ContainerView;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct FileMapping {
     pub addresses: Range<u64>,
-    /// The place in the file at which it begins.
+    /// The offset in the file at which the mapping begins.
     pub offset: u64,
     pub inode: u64,
-    /// The name under which the file was opened. It may be gone.
+    /// The name under which the file was opened. The name may no longer exist.
     pub path: PathBuf,
     pub is_writable: bool,
-    /// Whether writes to it reach the file.
+    /// True if writes to the mapping reach the file.
     pub is_shared: bool,
 }
 
@@ -46,11 +46,12 @@ fn read(process: u32, file: &str) -> Vec<FileMapping> {
     mappings
 }
 
-/// Both files have one line for each mapping. `smaps` adds details below it, and ends them with the
-/// kernel's flags.
+/// Parses `maps` or `smaps`. Both files have one line for each mapping. `smaps` adds details below
+/// that line, and ends them with the kernel's flags.
 fn parse(text: &str) -> Vec<FileMapping> {
     let mut mappings = Vec::new();
-    // False among the details of memory that belongs to no file.
+    // True while the detail lines belong to the last entry of `mappings`, and not to memory without
+    // a file.
     let mut is_last_open = false;
     for line in text.lines() {
         if let Some(mapping) = parse_line(line) {

@@ -1,8 +1,9 @@
-//! Disk faults for nodes on this machine.
+//! Disk faults for nodes on this host.
 //!
 //! Every process of the node stops before each sync and asks the harness (`seccomp`). If a fault
-//! needs it, it also stops before each write. So a call can fail, be delayed, or be the moment of a
-//! power loss. The calls that pass are recorded, and `crash` knows the disks that they can leave.
+//! needs it, the process also stops before each write. So a call can fail, be delayed, or be the
+//! trigger point of a power loss. The calls that pass are recorded, and `crash` computes the disks
+//! that they can leave.
 //!
 //! ```text
 //!   node ── fsync? ──> FaultyDisk ── by its rule ──> go on │ fail │ later │ never
@@ -44,25 +45,26 @@ use tally::CallTally;
 use crate::rng::FaultRng;
 use crate::vocabulary::{DiskCall, FileAction};
 
-/// What happens to the calls of a node.
+/// The treatment of a node's intercepted calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DiskRule {
-    /// They work normally.
+    /// Calls work normally.
     #[default]
     Done,
-    /// After this many calls, no other one begins, because the node will be killed there.
+    /// This many calls pass. Later calls never begin, because the node will be killed there.
     Never(u64),
-    /// They fail.
+    /// Calls fail.
     Fail {
         /// The error number, as in `errno`.
         error: i32,
-        /// Whether only the first call fails.
+        /// True if only the first call fails.
         once: bool,
     },
-    /// They are delayed by this time.
+    /// Calls are delayed by this time.
     Late(Duration),
 }
 
+/// The harness's decision on an intercepted call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallReply {
     Continue,
@@ -71,11 +73,11 @@ pub(crate) enum CallReply {
     Return(i64),
     /// No reply: the caller waits until it is killed.
     Hang,
-    /// No reply yet: another thread will answer, because it can wait.
+    /// No reply yet: the call moves to another thread, which is allowed to wait.
     Wait(CallPhase),
 }
 
-/// The occasion on which a call is answered. Only the first must not wait.
+/// The stage at which a call is decided. The first stage must not wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallPhase {
     /// The call has just arrived.
@@ -90,14 +92,15 @@ pub(crate) enum CallPhase {
 #[derive(Debug)]
 pub struct FaultyDisk {
     data: PathBuf,
+    /// The most frequent kind of call that is intercepted. Rarer kinds are intercepted too.
     intercepts: DiskCall,
-    /// If given, creations, renames and deletions are intercepted too, and all calls are counted.
+    /// The counts of calls. If present, creations, renames and deletions are intercepted too.
     tally: Option<Mutex<CallTally>>,
     state: Mutex<DiskState>,
     changed: Condvar,
-    /// Whether a process has reached the call that must never begin.
+    /// True once a process has reached the call that must never begin.
     reached: watch::Sender<bool>,
-    /// If given, the calls that pass are recorded.
+    /// The recorder for the calls that pass, if they are recorded.
     recorded: Option<RecordedNode>,
 }
 
@@ -108,7 +111,7 @@ struct RecordedNode {
     node: usize,
 }
 
-/// A call that is held back until this is dropped, or for [`HELD_MAX`].
+/// A guard that holds a call back until the guard is dropped, or for [`HELD_MAX`].
 #[derive(Debug)]
 pub(crate) struct HeldCall {
     disk: Arc<FaultyDisk>,
@@ -118,11 +121,12 @@ pub(crate) struct HeldCall {
 
 /// The longest time that a call waits for its fault.
 const HELD_MAX: Duration = Duration::from_secs(1);
-/// The additional time for a signal that is on its way, which can take long on a busy machine.
+/// The extra time that a held call waits for a signal that is on its way, which can take long on a
+/// busy host.
 const SIGNAL_MAX: Duration = Duration::from_secs(10);
 
-/// How long a sync takes before a crash. An answer that does not wait for it reaches its client
-/// meanwhile.
+/// The time that a sync takes before a crash. A response that does not wait for the sync reaches
+/// its client in the meantime.
 pub(crate) const SYNC_TIME: Duration = Duration::from_millis(10);
 
 /// The node's use of io_uring and Linux AIO, whose writes and syncs cannot be intercepted.
@@ -131,7 +135,7 @@ enum AsyncIo {
     #[default]
     NotAskedFor,
     Refused,
-    /// The node did not start without it.
+    /// The calls are allowed, because the node did not start without them.
     Allowed,
 }
 
@@ -139,19 +143,22 @@ enum AsyncIo {
 struct DiskState {
     rule: DiskRule,
     calls: CallFilter,
-    /// The number of affected calls since the rule was set.
+    /// The number of calls that the filter has matched since the rule was set.
     matched: u64,
+    /// The number of calls that were failed, delayed or blocked since the rule was set.
     affected: u64,
     /// The error of the last [`DiskRule::Fail`]. It stays in place while a power loss is coming.
     error: Option<CallError>,
-    /// The number of calls that have failed with it.
+    /// The number of calls that have failed with `error`.
     failed: u64,
     async_io: AsyncIo,
     /// Calls to hold back, by the number of the fault that waits for them.
     awaited: BTreeMap<u64, AwaitedCall>,
+    /// The number of the latest entry in `awaited`.
     last_hold: u64,
+    /// True while a call is held back for a fault.
     is_held: bool,
-    /// Whether the node of the held call is about to be killed or stopped.
+    /// True if the node of the held call is about to be killed or stopped.
     is_signal_due: bool,
 }
 
@@ -165,7 +172,7 @@ struct CallError {
 #[derive(Debug)]
 struct AwaitedCall {
     calls: AwaitedCalls,
-    /// The number of calls until the one to hold back, including it.
+    /// The number of matching calls still to come, up to and including the call to hold back.
     left: u64,
     reached: watch::Sender<bool>,
 }
@@ -175,8 +182,9 @@ impl RefUnwindSafe for FaultyDisk {}
 impl UnwindSafe for FaultyDisk {}
 
 impl FaultyDisk {
-    /// The disk of a node with this data folder. Faults can affect the calls that it `intercepts`, and
-    /// the rarer kinds. It keeps an account of what is synced, so a busy node becomes slower.
+    /// Creates the disk of a node with this data folder. Faults can affect the kind of call in
+    /// `intercepts`, and the rarer kinds. The disk keeps an account of unsynced changes, so a busy
+    /// node becomes slower.
     pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
         let recorder = Arc::new(CallRecorder::for_account(data.clone()));
         FaultyDisk {
@@ -190,7 +198,8 @@ impl FaultyDisk {
         }
     }
 
-    /// Keeps no account, so the node is quicker and its power cannot fail.
+    /// Drops the account of unsynced changes. The node is then faster, but a power loss cannot
+    /// discard its data.
     pub fn without_account(self) -> FaultyDisk {
         FaultyDisk {
             recorded: None,
@@ -207,13 +216,15 @@ impl FaultyDisk {
         }
     }
 
-    /// The intercepted calls in the data folder so far. Empty without [`FaultyDisk::with_moments`].
+    /// Returns the counts of intercepted calls in the data folder so far. Empty without
+    /// [`FaultyDisk::with_moments`].
     pub fn call_counts(&self) -> Vec<CallCount> {
         let tally = self.tally.as_ref();
         tally.map_or_else(Vec::new, |tally| tally.lock().counts())
     }
 
-    /// A disk without faults, which reports the calls of the node at this position.
+    /// Creates a disk without faults, which reports to `recorder` the calls of the node at this
+    /// position.
     pub fn recorded(recorder: Arc<CallRecorder>, node: usize) -> FaultyDisk {
         FaultyDisk {
             recorded: Some(RecordedNode { recorder, node }),
@@ -221,7 +232,8 @@ impl FaultyDisk {
         }
     }
 
-    /// The recorder that it was given, if any.
+    /// Returns the recorder that was passed in from outside, if any. The disk's own account does
+    /// not count.
     pub fn recorder(&self) -> Option<Arc<CallRecorder>> {
         let recorder = &self.recorded.as_ref()?.recorder;
         self.account().is_none().then(|| Arc::clone(recorder))
@@ -232,7 +244,8 @@ impl FaultyDisk {
         recording.is_account().then_some(recording)
     }
 
-    /// Answers the node's calls until all its processes have ended.
+    /// Starts a thread that replies to the node's calls until all its processes have ended. Returns
+    /// the filter for the node to install.
     pub(crate) fn serve(self: &Arc<Self>) -> io::Result<SeccompFilter> {
         if let Some(mut account) = self.account() {
             account.note_restart();
@@ -261,6 +274,7 @@ impl FaultyDisk {
                 });
                 state.failed = 0;
             }
+            // A pending error stays in place while the power loss is coming.
             DiskRule::Never(_) => {}
             DiskRule::Done | DiskRule::Late(_) => state.error = None,
         }
@@ -274,14 +288,15 @@ impl FaultyDisk {
         self.changed.notify_all();
     }
 
-    /// Lets all that the node has written so far count as synced.
+    /// Treats everything that the node has written so far as synced.
     pub fn assume_sync(&self) {
         if let Some(recorded) = &self.recorded {
             recorded.recorder.assume_sync();
         }
     }
 
-    /// Somebody else changes the files of the dead node. What it finds at its start counts as synced.
+    /// Announces that the files of the dead node will be changed from outside. The files that the
+    /// node finds at its next start count as synced.
     pub fn expect_other_files(&self) {
         if let Some(mut account) = self.account() {
             account.close_account();
@@ -298,17 +313,18 @@ impl FaultyDisk {
         self.set(DiskRule::Done, CallFilter::default());
     }
 
-    /// The number of calls that the present rule has affected.
+    /// Returns the number of calls that the current rule has affected.
     pub fn treated(&self) -> u64 {
         self.lock().affected
     }
 
-    /// The number of calls that the last [`DiskRule::Fail`] has affected, even if it is over.
+    /// Returns the number of calls that the last [`DiskRule::Fail`] has affected, even if that rule
+    /// has ended.
     pub(crate) fn failed(&self) -> u64 {
         self.lock().failed
     }
 
-    /// Lets no more calls fail, and leaves a coming power loss in place.
+    /// Stops failing calls, and leaves a coming power loss in place.
     pub(crate) fn end_error(&self) {
         self.lock().error = None;
     }
@@ -319,12 +335,12 @@ impl FaultyDisk {
         is_allowed.then_some("it needs io_uring or Linux AIO, whose writes cannot be followed")
     }
 
-    /// A sentence for the user, if the node was refused a call that it may need.
+    /// Returns a note for the user, if the node was refused a call that it may need.
     pub fn refusal(&self) -> Option<&'static str> {
         (self.lock().async_io == AsyncIo::Refused).then_some(REFUSED)
     }
 
-    /// Allows such calls from now on. Returns whether that changes anything for the node.
+    /// Allows io_uring and Linux AIO from now on, if they were refused. Returns whether they were.
     pub fn withdraw_refusal(&self) -> bool {
         let is_withdrawn = self.refusal().is_some();
         if is_withdrawn {
@@ -335,6 +351,8 @@ impl FaultyDisk {
 
     /// Decides on a request for io_uring or Linux AIO. Most programs use plain calls if it fails.
     fn answer_async_setup(&self, is_optional: bool) -> CallReply {
+        // A full recording always refuses. Other disks allow the call if the refusal was withdrawn,
+        // or if nothing is recorded and the program may need it.
         if let Some(recorder) = self.recorder() {
             recorder.lock().note_refusal();
         } else if self.unseen().is_some() || self.recorded.is_none() && !is_optional {
@@ -351,7 +369,7 @@ impl FaultyDisk {
         let _ = reached.wait_for(|reached| *reached).await;
     }
 
-    /// Holds back the `count`-th of these calls from now on.
+    /// Holds back the `count`-th matching call from now on.
     pub(crate) fn hold(self: &Arc<Self>, calls: AwaitedCalls, count: u64) -> HeldCall {
         let mut state = self.lock();
         state.last_hold += 1;
@@ -381,7 +399,7 @@ impl FaultyDisk {
         self.changed.notify_all();
     }
 
-    /// Leaves the files of a dead node as a power failure can.
+    /// Leaves the files of a dead node in a state that a power failure could have left.
     pub(crate) fn lose_power(
         &self,
         extent: LossExtent,
@@ -398,7 +416,8 @@ impl FaultyDisk {
         })
     }
 
-    /// Whether any fault or count depends on the kind of a call, which takes time to find out.
+    /// Returns whether any fault or count depends on the kind of a call, which takes time to find
+    /// out.
     fn is_choosing_calls(&self) -> bool {
         let state = self.lock();
         self.tally.is_some() || state.rule != DiskRule::Done || !state.awaited.is_empty()
@@ -411,7 +430,8 @@ impl FaultyDisk {
         state.count_call(|calls| calls.include(change, &self.data))
     }
 
-    /// The path takes a system call, so it is only asked for if it is needed.
+    /// Counts a call in the data folder, if calls are counted. `path` is lazy, because it takes a
+    /// system call.
     fn add_to_tally(&self, action: FileAction, path: impl FnOnce() -> Option<PathBuf>) {
         if let Some(tally) = &self.tally
             && let Some(path) = path()
@@ -428,7 +448,7 @@ impl FaultyDisk {
                 self.add_to_tally(FileAction::Sync, || open.path());
             }
             (CallPhase::First, FileCall::Write(write)) => {
-                // Not a pipe, such as the one through which `runc` starts a container.
+                // Skip pipes, such as the pipe through which `runc` starts a container.
                 let is_stored = |path: &PathBuf| path.starts_with(&self.data) && path.is_file();
                 self.add_to_tally(FileAction::Write, || write.open.path().filter(is_stored));
             }
@@ -461,13 +481,14 @@ impl FaultyDisk {
     fn await_release(&self, state: &mut MutexGuard<'_, DiskState>) {
         let changed = &self.changed;
         changed.wait_while_for(state, |state| state.is_held, HELD_MAX);
+        // Wait longer if the node is about to be killed or stopped.
         changed.wait_while_for(
             state,
             |state| state.is_held && state.is_signal_due,
             SIGNAL_MAX,
         );
 
-        // After the time limit, a held call is done like any other.
+        // After the time limit, a held call proceeds like any other.
         state.is_held = false;
         state.is_signal_due = false;
     }
@@ -487,6 +508,7 @@ impl FaultyDisk {
 
         if is_matched && let DiskRule::Late(by) = state.rule {
             state.affected += 1;
+            // A change of the rule, such as the heal, ends the delay early.
             let is_late = |state: &mut DiskState| state.rule == DiskRule::Late(by);
             self.changed.wait_while_for(&mut state, is_late, by);
         }
@@ -499,7 +521,7 @@ impl FaultyDisk {
 }
 
 impl DiskState {
-    /// The error with which this call fails, if it does.
+    /// Returns the error with which this call fails, if it does, and counts the failure.
     fn fail(&mut self, call: FileCall, data: &Path) -> Option<i32> {
         let error = self.error.as_ref()?;
         if !error.calls.matches(call, data) {
@@ -543,6 +565,7 @@ impl Drop for HeldCall {
     fn drop(&mut self) {
         let mut state = self.disk.lock();
         let awaited = state.awaited.remove(&self.number);
+        // Release the call only if this fault was holding it, and no other fault is.
         let has_other_hold = state.awaited.values().any(|it| it.left == 0);
         if awaited.is_some_and(|it| it.left == 0) && !has_other_hold {
             state.is_held = false;
@@ -551,9 +574,9 @@ impl Drop for HeldCall {
     }
 }
 
-/// Returns why syncs cannot be intercepted on this machine, or `None` if they can.
+/// Returns why syncs cannot be intercepted on this host, or `None` if they can.
 pub fn lacking() -> Option<String> {
-    // The answer is the same for the whole run.
+    // The result is the same for the whole run.
     static LACKING: LazyLock<Option<String>> =
         LazyLock::new(|| Some(seccomp::probe().err()?.to_string()));
     LACKING.clone()

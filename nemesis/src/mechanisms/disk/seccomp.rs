@@ -39,7 +39,8 @@ pub(crate) struct SeccompFilter {
     harness: UnixStream,
 }
 
-/// The harness's side. It must listen first: the child may write before its program runs.
+/// The harness's side of the interception. It must listen first, because the child may write before
+/// its program runs.
 #[derive(Debug)]
 pub(crate) struct SeccompServer(UnixStream);
 
@@ -77,7 +78,8 @@ impl SeccompFilter {
 
     /// Intercepts calls of this process and its children. Safe between fork and exec.
     pub fn install(&self) -> io::Result<()> {
-        // Without root, a filter requires this. It would break `sudo` in a container.
+        // Without root, a filter requires `no_new_privs`. Set that only when needed, because it
+        // would break `sudo` in a container.
         let listener = match self.listen() {
             Err(Errno::EACCES) => prctl::set_no_new_privs().and_then(|()| self.listen()),
             other => other,
@@ -87,8 +89,8 @@ impl SeccompFilter {
 
     fn listen(&self) -> Result<OwnedFd, Errno> {
         let flags = libc::SECCOMP_FILTER_FLAG_NEW_LISTENER;
-        // Otherwise a signal makes a waiting process repeat its call. Kernels before 5.19 cannot
-        // prevent that.
+        // Without this flag, a signal makes a waiting process repeat its call. Kernels before 5.19
+        // lack the flag.
         let patiently = flags | libc::SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV;
         self.load(patiently).or_else(|_| self.load(flags))
     }
@@ -107,6 +109,7 @@ impl SeccompFilter {
         Ok(unsafe { OwnedFd::from_raw_fd(listener as c_int) })
     }
 
+    /// Passes the listener's descriptor to the harness.
     fn send(&self, listener: &OwnedFd) -> io::Result<()> {
         with_fd_message(|message| {
             // SAFETY: the buffer has room for one header with one descriptor.
@@ -125,9 +128,11 @@ impl SeccompFilter {
 }
 
 impl SeccompServer {
+    /// Receives the listener's descriptor from the child.
     fn listener(&self) -> io::Result<NotifyFd> {
         with_fd_message(|message| {
-            // SAFETY: as above; the kernel reports the received length.
+            // SAFETY: the buffer has room for one header with one descriptor, and the kernel
+            // reports the received length.
             unsafe {
                 let came = libc::recvmsg(self.0.as_raw_fd(), message, libc::MSG_CMSG_CLOEXEC);
                 Errno::result(came)?;
@@ -142,8 +147,8 @@ impl SeccompServer {
     }
 }
 
-/// Provides a message with room for one descriptor. It does not allocate, so a child can use it
-/// between fork and exec.
+/// Calls `then` with a message that has room for one descriptor. Does not allocate, so a child can
+/// use it between fork and exec.
 fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) -> io::Result<T> {
     // A descriptor can only travel with at least one byte of data.
     let mut byte = [0_u8];
@@ -163,7 +168,7 @@ fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) 
 }
 
 impl NotifyFd {
-    /// Returns when no process with the filter is left.
+    /// Calls `then` for each notice. Returns when no process with the filter is left.
     fn for_each_notice(&self, mut then: impl FnMut(libc::seccomp_notif)) {
         self.share_processor();
         loop {
@@ -201,7 +206,7 @@ impl NotifyFd {
         }
     }
 
-    /// Returns whether the caller has got an answer.
+    /// Sends a reply, unless the call is to wait. Returns whether the caller has received a reply.
     fn respond(&self, notice: &libc::seccomp_notif, answer: CallReply) -> bool {
         let (val, error, flags) = match answer {
             CallReply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
@@ -216,8 +221,8 @@ impl NotifyFd {
             flags,
         };
 
-        // An error is harmless if nobody waits any more, but an interrupted call must be repeated,
-        // or the process would wait forever.
+        // An error is harmless if the caller no longer waits. But an interrupted `ioctl` must be
+        // repeated, or the caller would wait forever.
         loop {
             let number = libc::SECCOMP_IOCTL_NOTIF_SEND;
             // SAFETY: the kernel reads a response.

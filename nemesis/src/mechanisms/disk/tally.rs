@@ -1,4 +1,5 @@
-//! Counts the calls of a node by their kind of file, and notes when they came.
+//! Counts the file calls of a node, and notes when they came. Calls are grouped by *kind of file*:
+//! a pattern such as `wal/*.log`, in which numbers and random ids are masked.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,17 +9,21 @@ use glob::Pattern;
 
 use crate::vocabulary::FileAction;
 
-/// These bound the memory for a node whose files all have different names, and for a long run.
+/// The maximum number of kinds. It bounds the memory for a node whose files all have different
+/// names.
 const KINDS_MAX: usize = 500;
+/// The maximum number of times for each kind. It bounds the memory in a long run.
 const TIMES_MAX: usize = 4_000;
 
-/// The times only have to tell which fault a call followed.
+/// The minimum gap between two recorded times. The times only have to show which fault a call
+/// followed.
 const TIME_PRECISION: Duration = Duration::from_millis(100);
 
-/// A shorter word of the letters a to f may be English, such as `facade`.
+/// The minimum length of a hexadecimal id without digits. A shorter word of the letters a to f may
+/// be English, such as `facade`.
 const HEX_ID_MIN: usize = 8;
 
-/// A shorter word of both cases may be a name, such as `myDB`.
+/// The minimum length of a mixed-case id. A shorter word may be a name, such as `myDB`.
 const MIXED_ID_MIN: usize = 6;
 
 /// The length of the random part of a name from `mkstemp`, or from the crate `tempfile`.
@@ -39,7 +44,7 @@ pub struct CallCount {
 pub(super) struct CallTally(BTreeMap<(FileAction, String), Vec<Instant>>);
 
 impl CallTally {
-    /// `name` is a path within the data folder.
+    /// Counts a call on the file `name`, which is a path within the data folder.
     pub fn add(&mut self, action: FileAction, name: &Path) {
         let Some(files) = kind_of(name) else {
             return;
@@ -66,12 +71,14 @@ impl CallTally {
     }
 }
 
-/// The kind of a file in the data folder. `None` for the folder itself, and for a name that is no text.
+/// Returns the kind of a file in the data folder. `None` for the folder itself, and for a name that
+/// is not valid text.
 fn kind_of(name: &Path) -> Option<String> {
     Some(file_pattern(text_of(name)?, TemporaryNames::Masked))
 }
 
-/// A saved schedule may spell out a name that only looks temporary, such as `tmpbackup`.
+/// Returns whether a file is of this kind. Also accepts a kind that spells out a name that only
+/// looks temporary, such as `tmpbackup`, as a saved schedule may.
 pub(super) fn is_of_kind(name: &Path, kind: &str) -> bool {
     let Some(name) = text_of(name) else {
         return false;
@@ -80,23 +87,25 @@ pub(super) fn is_of_kind(name: &Path, kind: &str) -> bool {
         return true;
     }
 
-    // The node's call waits for this, and any other name would give the same pattern again.
+    // Check for `tmp` first, because the node's call is waiting and any other name would give the
+    // same pattern again.
     name.contains("tmp") && file_pattern(name, TemporaryNames::Kept) == kind
 }
 
 fn text_of(name: &Path) -> Option<&str> {
     let name = name.to_str().filter(|name| !name.is_empty())?;
-    // Linux says so of a file that is still open.
+    // Linux adds this suffix to a deleted file that is still open.
     Some(name.trim_end_matches(" (deleted)"))
 }
 
+/// The treatment of names that look like those of temporary files.
 #[derive(Clone, Copy, PartialEq)]
 enum TemporaryNames {
     Masked,
     Kept,
 }
 
-/// The pattern for a file and all others whose names differ only in numbers and ids.
+/// Returns the pattern for a file and all other files whose names differ only in numbers and ids.
 fn file_pattern(name: &str, temporary: TemporaryNames) -> String {
     let mut pattern = String::new();
     for part in name.split_inclusive(|letter: char| !letter.is_alphanumeric()) {
@@ -117,7 +126,8 @@ fn file_pattern(name: &str, temporary: TemporaryNames) -> String {
     pattern
 }
 
-/// The part of a word that is no number and no id: `tmp` of `tmp4711`. `None` if there is no such part.
+/// Returns the part of a word that is neither a number nor an id, such as `tmp` for `tmp4711`.
+/// `None` if there is no such part.
 fn fixed_start(word: &str, temporary: TemporaryNames) -> Option<&str> {
     let has_digit = word.bytes().any(|byte| byte.is_ascii_digit());
     let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -128,21 +138,24 @@ fn fixed_start(word: &str, temporary: TemporaryNames) -> Option<&str> {
     }
 
     let start = word.trim_end_matches(|letter: char| letter.is_ascii_digit());
+    // A digit in the middle of a word marks the whole word as an id.
     if start.bytes().any(|byte| byte.is_ascii_digit()) {
         return None;
     }
     Some(start)
 }
 
-/// One in four random ids of eight letters and digits has no digit. About half of its letters are
-/// capitals, while a name such as `WiredTiger` has at most a quarter.
+/// Returns whether a word looks like a random id by its capitals. One in four random ids of eight
+/// letters and digits has no digit. About half of its letters are capitals, while a name such as
+/// `WiredTiger` has at most a quarter.
 fn has_random_case(word: &str) -> bool {
     let capitals = word.bytes().filter(u8::is_ascii_uppercase).count();
     let has_small_letter = word.bytes().any(|byte| byte.is_ascii_lowercase());
     word.len() >= MIXED_ID_MIN && has_small_letter && 4 * capitals > word.len()
 }
 
-/// The small letters of `tmp` hide the random case of the id behind them, as in `tmpoWwmQm`.
+/// Returns whether a word is `tmp` followed by a random id, as in `tmpoWwmQm`. The small letters of
+/// `tmp` hide such an id from `has_random_case`.
 fn is_temporary_name(word: &str) -> bool {
     let Some(id) = word.strip_prefix("tmp") else {
         return false;

@@ -1,4 +1,4 @@
-//! Other systems cannot intercept the syncs of a process.
+//! A stub of the interception of calls, for systems other than Linux.
 
 use std::io;
 

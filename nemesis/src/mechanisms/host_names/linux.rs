@@ -13,7 +13,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 const HOSTS: &str = "/etc/hosts";
 
-/// Ends each line that is not the machine's own.
+/// The comment at the end of each line that Tribunal adds to the host's own lines.
 const MARK: &str = "# tribunal";
 
 thread_local! {
@@ -21,15 +21,15 @@ thread_local! {
     static MOUNTED: RefCell<Option<File>> = const { RefCell::new(None) };
 }
 
-/// Gives addresses these names, in place of those of an earlier call. `folder` holds a file for a
-/// moment.
+/// Gives addresses these names, in place of the names of an earlier call. `folder` briefly holds a
+/// temporary file.
 ///
 /// The calling thread must have its own mounts, as inside [`netns`](crate::netns) or a
 /// [`PrivateMachine`](crate::disk::crash::PrivateMachine).
 ///
 /// # Errors
 ///
-/// If the machine has no such file, or the kernel refuses the mount.
+/// If the host has no `/etc/hosts`, or the kernel refuses the mount.
 pub fn publish(names: &[(IpAddr, Vec<String>)], folder: &Path) -> io::Result<()> {
     let text = with_names(&fs::read_to_string(HOSTS)?, names);
     MOUNTED.with_borrow_mut(|mounted| {
@@ -48,7 +48,8 @@ fn mount_new_file(folder: &Path) -> io::Result<File> {
     let cover = || mount(Some(&path), HOSTS, none, MsFlags::MS_BIND, none);
 
     let mut mounted = cover();
-    // The thread has inherited the file of another one. Nothing can cover a file without a name.
+    // The thread has inherited another thread's file, which has been deleted. Nothing can be
+    // mounted over a deleted file, so unmount it first.
     if mounted == Err(Errno::ENOENT) {
         mounted = umount2(HOSTS, MntFlags::MNT_DETACH).and_then(|()| cover());
     }
@@ -57,7 +58,8 @@ fn mount_new_file(folder: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// The machine's own lines stay, except for names that the nodes have: Jepsen's users have `n1`.
+/// Returns the new content of `/etc/hosts`. The host's own lines stay, except for names that the
+/// nodes have: Jepsen's users often have `n1` there.
 fn with_names(machine: &str, names: &[(IpAddr, Vec<String>)]) -> String {
     let mut text = String::new();
     for (address, names) in names {
@@ -67,6 +69,7 @@ fn with_names(machine: &str, names: &[(IpAddr, Vec<String>)]) -> String {
     let is_taken = |word: &&str| names.iter().flat_map(|it| &it.1).any(|name| name == word);
     for line in machine.lines().filter(|line| !line.ends_with(MARK)) {
         let words: Vec<&str> = line.split_whitespace().filter(|it| !is_taken(it)).collect();
+        // Drop a line that has only its address left.
         if words.len() > 1 {
             text += &format!("{}\n", words.join(" "));
         }

@@ -1,4 +1,4 @@
-//! Other systems have no mount namespaces, which host names need.
+//! A stub for systems other than Linux. They have no mount namespaces, which host names need.
 
 use std::io;
 use std::net::IpAddr;

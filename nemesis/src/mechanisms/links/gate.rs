@@ -1,4 +1,5 @@
-//! The gate of a link: cuts it, and counts the data it holds back.
+//! The gate of a link, through which the link's proxy writes all data. The gate cuts the link, and
+//! counts the data that it holds back.
 //!
 //! Cuts are counted, so several faults can cut the same link and heal it separately. Writers hold
 //! the lock of the cuts for reading ([`LinkGate::pass`]) and new cuts take it for writing, so no
@@ -20,34 +21,39 @@ use crate::mechanisms::packet_faults::Netem;
 use crate::rng::stream;
 use crate::vocabulary::Cut;
 
-/// How long a healthy node may take to read its data.
+/// The time that a healthy node may take to read its data.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 
+/// The cuts, holds and counters that all connections of one link share.
 #[derive(Debug)]
 pub(super) struct LinkGate {
     pub cuts: watch::Sender<CutCounts>,
     pub counters: watch::Sender<Counters>,
+    /// The probes in progress, by their local ports.
     pub probes: Mutex<HashMap<u16, oneshot::Sender<Probe>>>,
-    /// If they are known, the link carries messages, and not bytes.
+    /// Present if the link carries whole messages instead of a stream of bytes.
     pub messages: Option<MessageLink>,
     pub holds: watch::Sender<LinkHolds>,
     hold_rng: Mutex<ChaCha8Rng>,
-    /// When data last came from the node that connects, and from the one that accepts.
+    /// The time at which data last came from the node that connects.
     pub last_request: Mutex<Option<Instant>>,
+    /// The time at which data last came from the node that accepts.
     pub last_response: Mutex<Option<Instant>>,
 }
 
+/// The number of active cuts of each kind on one link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::mechanisms) struct CutCounts {
     holds: u32,
     resets: u32,
     mutes: u32,
-    /// The number of reset cuts so far. Connections from before one must end even after its heal.
+    /// The number of reset cuts so far. Connections that are older than such a cut must end even
+    /// after its heal.
     pub resets_ever: u64,
 }
 
 impl CutCounts {
-    /// The strongest cut.
+    /// Returns the strongest active cut, if any.
     pub fn strongest(&self) -> Option<Cut> {
         match (self.resets, self.holds, self.mutes) {
             (1.., ..) => Some(Cut::Reset),
@@ -97,7 +103,8 @@ impl LinkGate {
         }
     }
 
-    /// Notes that a node has sent data, in one of the two fields for that. Data for a cut link does not count.
+    /// Notes in `last_sent`, which is `last_request` or `last_response`, that a node has sent data.
+    /// Data for a cut link does not count.
     pub fn note_sent(&self, last_sent: &Mutex<Option<Instant>>) {
         if self.cut().is_none() {
             *last_sent.lock() = Some(Instant::now());
@@ -109,7 +116,7 @@ impl LinkGate {
         let mut end = None;
         self.holds.send_if_modified(|holds| {
             end = holds.decide(stream, Instant::now(), &mut self.hold_rng.lock());
-            // Streams wait only for the heal.
+            // Wake no waiting stream, because streams wait only for the heal.
             false
         });
         end
@@ -124,7 +131,7 @@ impl LinkGate {
         }
     }
 
-    /// The faults on single messages, if these are known.
+    /// Returns the faults on single messages, if the link carries messages.
     pub fn netem(&self) -> Option<MutexGuard<'_, Netem>> {
         Some(self.messages.as_ref()?.netem.lock())
     }
@@ -133,7 +140,7 @@ impl LinkGate {
         self.cuts.borrow().strongest()
     }
 
-    /// Calls `write` if the link is open. It must not block, because cuts wait for it.
+    /// Calls `write` if the link is open. `write` must not block, because new cuts wait for it.
     pub fn pass<T>(&self, write: impl FnOnce() -> T) -> Option<T> {
         let cuts = self.cuts.borrow();
         cuts.strongest().is_none().then(write)
@@ -151,12 +158,14 @@ impl LinkGate {
         self.until(|cuts| cuts.strongest().is_some()).await;
     }
 
-    /// The probe that came from this port, if its sender still waits.
+    /// Removes and returns the probe that came from this port, if its sender still waits.
     pub fn take_probe(&self, port: u16) -> Option<oneshot::Sender<Probe>> {
         let mut probes = self.probes.lock();
         probes.remove(&port).filter(|answer| !answer.is_closed())
     }
 
+    /// Waits up to `limit` for the held data to be released, and then briefly for the node to read
+    /// it.
     pub async fn settled(&self, limit: Duration) -> DrainResult {
         let mut counters = self.counters.subscribe();
         let empty = async {
@@ -182,13 +191,16 @@ impl LinkGate {
     }
 }
 
-/// The held bytes of one buffer. They no longer count once the buffer is dropped.
+/// One buffer's share of the link's counts of waiting bytes. The bytes no longer count once this is
+/// dropped.
 #[derive(Debug)]
 pub(super) struct HeldBytes {
     gate: Arc<LinkGate>,
+    /// The bytes that wait for a heal.
     held: u64,
+    /// The bytes that wait for the receiver to read.
     blocked: u64,
-    /// Whether the stream waits for a heal, even without data.
+    /// True if the stream waits for a heal, even without data.
     waits: bool,
 }
 
@@ -211,7 +223,7 @@ impl HeldBytes {
         });
     }
 
-    /// The link is open, and held bytes now wait for the receiver.
+    /// Records that the link is open, so that the held bytes now wait for the receiver.
     pub fn block(&mut self) {
         self.waits = false;
         self.set(0, self.held + self.blocked, |_| {});
@@ -220,6 +232,7 @@ impl HeldBytes {
     pub fn forward(&mut self, bytes: usize) {
         self.waits = false;
         let left = (self.held + self.blocked).saturating_sub(bytes as u64);
+        // The remaining bytes stay in the state that they were in.
         let (held, blocked) = match self.held {
             0 => (0, left),
             _ => (left, 0),
@@ -236,7 +249,7 @@ impl HeldBytes {
             count(counters);
             counters.bytes_held_now = counters.bytes_held_now - before.0 + held;
             counters.bytes_blocked_now = counters.bytes_blocked_now - before.1 + blocked;
-            // Nobody waits for the other counters.
+            // Notify only if the waiting bytes have changed. No task waits for the other counters.
             before != (held, blocked)
         });
     }

@@ -1,5 +1,5 @@
-//! Carries the messages of a link one by one. Each is a line. It may be lost, late, repeated or
-//! overtaken by others, and the run's journal contains all of them.
+//! Carries the messages of a link one by one. Each message is a line. It may be lost, late,
+//! repeated or overtaken by others, and the run's journal records all messages.
 //!
 //! A cut never stops the sender: its messages are read, and then wait or are lost.
 
@@ -29,14 +29,14 @@ use crate::vocabulary::Cut;
 
 const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The most messages that wait. Beyond it, the sender waits.
+/// The maximum number of queued messages. Beyond it, the sender has to wait.
 const WAITING_MAX: usize = 10_000;
 
 /// The file with all messages between nodes, one per line.
 #[derive(Debug)]
 pub struct MessageLog {
     began: Instant,
-    /// The same time since 1970.
+    /// The time `began`, as the time since 1970.
     began_unix: Duration,
     file: File,
     seed: u64,
@@ -47,7 +47,7 @@ impl MessageLog {
     ///
     /// # Errors
     ///
-    /// If that is not possible.
+    /// If the file cannot be created.
     pub fn create(path: &Path, seed: u64) -> std::io::Result<MessageLog> {
         let (began, unix) = (Instant::now(), SystemTime::now().duration_since(UNIX_EPOCH));
         Ok(MessageLog {
@@ -58,6 +58,7 @@ impl MessageLog {
         })
     }
 
+    /// Appends a line of JSON for a message that has arrived or was lost.
     fn record(&self, link: Link, queued: &QueuedLine, arrives: bool) {
         let ms = |at: Instant| {
             let since = self.began_unix + at.saturating_duration_since(self.began);
@@ -68,6 +69,7 @@ impl MessageLog {
             false => "null".to_owned(),
         };
         let text = String::from_utf8_lossy(&queued.bytes);
+        // Embed a JSON message as it is, and any other message as a string.
         let message = match serde_json::from_str::<IgnoredAny>(&text) {
             Ok(_) => text.trim().to_owned(),
             Err(_) => serde_json::Value::from(text.trim_end()).to_string(),
@@ -82,6 +84,7 @@ impl MessageLog {
     }
 }
 
+/// The state of a link that carries whole messages.
 #[derive(Debug)]
 pub(super) struct MessageLink {
     link: Link,
@@ -90,7 +93,7 @@ pub(super) struct MessageLink {
     rng: Mutex<ChaCha8Rng>,
 }
 
-/// A message that waits until it is due. Those that are due at the same time keep their order.
+/// A message that waits until it is due. Messages that are due at the same time keep their order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct QueuedLine {
     due: Instant,
@@ -124,7 +127,8 @@ impl MessageLink {
         let mut held_until = None;
 
         while is_open || !waiting.is_empty() {
-            // In a flood, the next message is always ready, and clients would never get their turn.
+            // Yield now and then. In a flood, the next message is always ready, and clients would
+            // never get their turn.
             tokio::task::coop::consume_budget().await;
 
             let is_held = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
@@ -133,7 +137,8 @@ impl MessageLink {
             }
             let due = waiting.peek().map(|Reverse(it)| it.due);
             let is_due = async {
-                // The timer would add a millisecond to what is due already.
+                // Skip the timer for a message that is already due, because it would add a
+                // millisecond.
                 if let Some(due) = due.filter(|due| *due > Instant::now()) {
                     sleep_until(due.into()).await;
                 }
@@ -148,18 +153,19 @@ impl MessageLink {
                 () = is_due, if !is_held && due.is_some() => {
                     let Some(Reverse(queued)) = waiting.pop() else { continue };
                     let arrives = deliver(&mut server, target, gate, &queued.bytes).await;
+                    // A hold began just before the delivery, so keep the message.
                     if !arrives && gate.cut() == Some(Cut::Hold) {
                         waiting.push(Reverse(queued));
                         continue;
                     }
                     ledger.forward(queued.bytes.len());
                     if !arrives && gate.cut().is_some() {
-                        // It counts as stopped, but does not wait.
+                        // Count the lost message as stopped by the cut, although it does not wait.
                         HeldBytes::new(gate).hold(queued.bytes.len());
                     }
                     self.journal.record(self.link, &queued, arrives);
                 }
-                // What was read before another branch is ready stays in `line`.
+                // A partly read message stays in `line` if another branch is ready first.
                 read = lines.read_until(b'\n', &mut line), if is_open && waiting.len() < WAITING_MAX => {
                     is_open = read.is_ok() && line.ends_with(b"\n");
                     let bytes = std::mem::take(&mut line);
@@ -173,7 +179,7 @@ impl MessageLink {
         }
     }
 
-    /// Decides how often a message arrives, and when.
+    /// Decides how often a message arrives and when, and queues each copy.
     fn enqueue(
         &self,
         bytes: Vec<u8>,
@@ -200,14 +206,16 @@ impl MessageLink {
     }
 }
 
-/// Delivers a message, unless the link is cut or the receiver is down.
+/// Delivers a message, unless the link is cut or the receiver is down. Returns whether it was
+/// delivered.
 async fn deliver(
     server: &mut Option<TcpStream>,
     target: SocketAddr,
     gate: &LinkGate,
     message: &[u8],
 ) -> bool {
-    // Nothing comes back but the end of the connection, as when the receiver was killed.
+    // The receiver sends no data back. So anything readable means that the connection has ended, as
+    // after a kill.
     let is_over =
         |to: &TcpStream| !matches!(to.try_read(&mut [0]), Err(error) if error.kind() == WouldBlock);
     if server.as_ref().is_none_or(is_over) {
@@ -216,7 +224,7 @@ async fn deliver(
         let _ = server.as_ref().map(|server| server.set_nodelay(true));
     }
     let Some(to) = server else { return false };
-    // Once its first byte has passed, a message is complete, whatever happens to the link.
+    // Once its first byte has passed, a message is sent completely, whatever happens to the link.
     let written = match gate.pass(|| to.try_write(message)) {
         None => return false,
         Some(Ok(written)) => to.write_all(&message[written..]).await,

@@ -51,7 +51,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// Every ordered pair of these nodes.
+    /// Returns every ordered pair of different nodes.
     pub fn among(nodes: &[Node]) -> impl Iterator<Item = Link> + '_ {
         let to_all = move |&from| nodes.iter().map(move |&to| Link { from, to });
         let all = nodes.iter().flat_map(to_all);
@@ -73,7 +73,7 @@ pub struct Counters {
     /// Bytes that waited for a heal.
     pub bytes_held: u64,
     /// The number of streams that waited for a heal: new connections, and directions of existing
-    /// ones that had data.
+    /// connections that had data.
     pub streams_held: u64,
     /// Connections reset by a cut.
     pub connections_reset: u64,
@@ -86,27 +86,27 @@ pub struct Counters {
 /// The outcome of a probe through a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Probe {
-    /// The link carried it to the node and back.
+    /// The link carried the probe to the node and back.
     Passed,
-    /// The link held it.
+    /// The link held the probe.
     Held,
-    /// The link reset it.
+    /// The link reset the probe.
     Reset,
-    /// The link carried it, but the node is down.
+    /// The link carried the probe, but the node is down.
     NodeDown,
-    /// The link carried it, but the node does not accept connections.
+    /// The link carried the probe, but the node does not accept connections.
     NodeSilent,
     /// The proxy did not answer in time.
     Lost,
 }
 
 impl Probe {
-    /// Whether the link behaved like an open one, regardless of the node.
+    /// Returns whether the link behaved like an open link, regardless of the node.
     pub fn carried(self) -> bool {
         matches!(self, Probe::Passed | Probe::NodeDown | Probe::NodeSilent)
     }
 
-    /// Whether the link behaved like a cut one.
+    /// Returns whether the link behaved like a cut link.
     pub fn stopped(self) -> bool {
         matches!(self, Probe::Held | Probe::Reset)
     }
@@ -125,21 +125,21 @@ impl fmt::Display for Probe {
     }
 }
 
-/// What happened to the bytes that a link had held.
+/// The fate of the bytes that a link had held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DrainResult {
-    /// All were delivered, or their connection ended.
+    /// All bytes were delivered, or their connection ended.
     Delivered,
-    /// The link has released them, but the node does not read.
+    /// The link has released the bytes, but the node does not read them.
     WaitsForNode {
-        /// How many.
+        /// The number of unread bytes.
         bytes: u64,
     },
     /// The link is still cut by another fault.
     StillCut(Cut),
-    /// The link is open, but did not release them in time.
+    /// The link is open, but did not release the bytes in time.
     Late {
-        /// How many.
+        /// The number of bytes that are still held.
         bytes: u64,
     },
 }
@@ -151,13 +151,13 @@ pub enum LinkError {
     /// There is no such link.
     #[error("there is no link {link}")]
     NoSuchLink {
-        /// Which link.
+        /// The link that was asked for.
         link: Link,
     },
     /// The link is healed more often than it was cut.
     #[error("cannot heal the link {link}: it is not cut by {how}")]
     NotCut {
-        /// Which link.
+        /// The link that was to be healed.
         link: Link,
         /// The cut that does not exist.
         how: Cut,
@@ -165,13 +165,13 @@ pub enum LinkError {
     /// The network does not support this fault.
     #[error("cannot affect packets on the link {link}: proxies do not see packets")]
     NotPossible {
-        /// Which link.
+        /// The link that the fault was meant for.
         link: Link,
     },
-    /// Its proxy could not listen.
+    /// The link's proxy could not listen.
     #[error("cannot listen for the link {link}")]
     Listen {
-        /// Which link.
+        /// The link without a proxy.
         link: Link,
         /// The error of the operating system.
         source: io::Error,
@@ -181,7 +181,7 @@ pub enum LinkError {
 /// A port of a node, and the proxy through which another node reaches it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProxyRoute {
-    /// The link.
+    /// The link that the proxy belongs to.
     pub link: Link,
     /// The address of the proxy; port 0 selects any free port.
     pub listen: SocketAddr,
@@ -217,8 +217,8 @@ impl Links {
         Self::along(routes.collect())
     }
 
-    /// Starts a proxy for every road. A link can have several, which are cut together. Must be
-    /// called within a tokio runtime.
+    /// Starts a proxy for every route. A link can have several routes, which are cut together. Must
+    /// be called within a tokio runtime.
     pub fn along(routes: Vec<ProxyRoute>) -> BoxFuture<'static, Result<Self, LinkError>> {
         Box::pin(Self::open_all(routes, None))
     }
@@ -245,6 +245,7 @@ impl Links {
             let address = listener.local_addr().map_err(failed)?;
             let messages = journal.as_ref().map(|log| MessageLink::new(link, log));
             let gate = Arc::new(LinkGate::new(link, messages));
+            // Further routes of a link share the gate of its first route.
             let proxy = proxies.entry(link).or_insert(LinkProxy { address, gate });
             let serve = proxy::serve(listener, route.target, Arc::clone(&proxy.gate));
             tasks.spawn(Box::pin(serve) as BoxFuture<'static, ()>);
@@ -255,18 +256,18 @@ impl Links {
         })
     }
 
-    /// The address at which `from` reaches `to`.
+    /// Returns the address at which `from` reaches `to`.
     pub fn address(&self, from: Node, to: Node) -> Option<SocketAddr> {
         Some(self.proxies.get(&Link { from, to })?.address)
     }
 
-    /// The addresses at which `from` reaches the other nodes.
+    /// Returns the addresses at which `from` reaches the other nodes.
     pub fn peers(&self, from: Node) -> BTreeMap<Node, SocketAddr> {
         let own = self.proxies.iter().filter(|(link, _)| link.from == from);
         own.map(|(link, proxy)| (link.to, proxy.address)).collect()
     }
 
-    /// Every link, in order.
+    /// Returns every link, in order.
     pub fn links(&self) -> impl Iterator<Item = Link> + '_ {
         self.proxies.keys().copied()
     }
@@ -281,6 +282,7 @@ impl Links {
 impl Network for Links {
     fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
         let gate = self.gate(link)?;
+        // A stream proxy cannot cut only one direction.
         if !Cut::DEFAULT.contains(&how) && gate.messages.is_none() {
             return Err(LinkError::NotPossible { link });
         }

@@ -1,7 +1,8 @@
-//! A probe: a test connection through a link's own proxy.
+//! Probes a link with a test connection through the link's own proxy.
 //!
-//! The proxy recognises it by its local port, which is bound before it connects. It reports whether
-//! the connection was held, reset or carried to the node, where it is closed without data.
+//! The proxy recognises a probe by its local port, which is bound before the probe connects. The
+//! proxy reports whether the connection was held, reset or carried to the node, where it is closed
+//! without data.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -18,6 +19,7 @@ use crate::vocabulary::Cut;
 
 const DIAL_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// Sends a probe through the proxy at `address`, and returns its outcome within `limit`.
 pub(super) async fn send(gate: &LinkGate, address: SocketAddr, limit: Duration) -> Probe {
     let sent = timeout(limit, try_send(gate, address)).await;
     // The proxy never saw the probe, or did not report it.
@@ -38,6 +40,7 @@ async fn try_send(gate: &LinkGate, address: SocketAddr) -> io::Result<Probe> {
     }
 }
 
+/// Handles a probe on the proxy's side, and reports its outcome to the sender.
 pub(super) async fn answer(
     connection: TcpStream,
     target: SocketAddr,

@@ -49,6 +49,7 @@ pub(super) async fn serve(listener: TcpListener, target: SocketAddr, gate: Arc<L
     }
 }
 
+/// Serves one accepted connection until it ends or a cut resets it.
 async fn relay(mut client: TcpStream, from: SocketAddr, target: SocketAddr, gate: Arc<LinkGate>) {
     if let Some(answer) = gate.take_probe(from.port()) {
         return probe::answer(client, target, &gate, answer).await;
@@ -57,6 +58,7 @@ async fn relay(mut client: TcpStream, from: SocketAddr, target: SocketAddr, gate
         return messages.carry(client, target, &gate).await;
     }
     let resets = gate.cuts.borrow().resets_ever;
+    // A reset cut ends the connection even if it was healed before this task noticed it.
     let is_reset =
         |cuts: &CutCounts| cuts.strongest() == Some(Cut::Reset) || cuts.resets_ever != resets;
     let mut server = None;
@@ -106,6 +108,8 @@ async fn connect_and_pump(
     pumped.map(|((), ())| ())
 }
 
+/// Connects to the node once the link is open. Buffers the client's data in `early` in the
+/// meantime.
 async fn dial(
     client: &mut TcpStream,
     early: &mut PumpBuffer,
@@ -123,6 +127,7 @@ async fn dial(
             // From here on, only the node can delay these bytes.
             early.ledger.block();
         }
+        // A new cut abandons the attempt, and the loop waits again.
         tokio::select! {
             biased;
             () = gate.closed() => {}
@@ -131,6 +136,7 @@ async fn dial(
     }
 }
 
+/// Copies one direction of a connection through the gate, until the stream ends.
 async fn pump(
     mut from: ReadHalf<'_>,
     mut to: WriteHalf<'_>,
@@ -146,7 +152,7 @@ async fn pump(
                 break;
             }
 
-            // Later data waits in the kernel meanwhile, and so keeps its order.
+            // Later data waits in the kernel during a hold, and so keeps its order.
             gate.note_sent(last_sent);
             if let Some(end) = gate.decide_hold(&mut hold) {
                 gate.await_release(end).await;
@@ -166,6 +172,7 @@ async fn pump(
                 }
             }
             Some(Err(error)) => return Err(error),
+            // The link is cut, so keep the data until the heal.
             None => {
                 buffer.ledger.hold(buffer.filled().len());
                 gate.opened().await;
@@ -178,6 +185,7 @@ async fn pump(
     to.shutdown().await
 }
 
+/// The data that one direction of a connection has read and not yet written.
 struct PumpBuffer {
     bytes: Box<[u8]>,
     start: usize,
@@ -209,6 +217,7 @@ impl PumpBuffer {
             }
             self.ledger.hold(self.filled().len());
         }
+        // The buffer is full, so stop reading. The kernel then blocks the client.
         pending().await
     }
 }

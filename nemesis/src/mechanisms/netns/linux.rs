@@ -32,7 +32,8 @@ use crate::mechanisms::switch::device;
 
 const INSIDE: &str = "TRIBUNAL_INSIDE";
 
-/// The command that would allow it. A container must be started differently instead.
+/// Returns the command that would allow namespaces on this host. In a container, returns how to
+/// start the container instead.
 pub(super) fn hint() -> &'static str {
     let is_there = |path| fs::exists(path).unwrap_or(false);
     if is_there("/.dockerenv") || is_there("/run/.containerenv") {
@@ -55,6 +56,7 @@ pub(super) fn hint() -> &'static str {
     }
 }
 
+/// Returns a function that turns an error into a `NetnsError` for this step.
 fn in_step<E: Into<io::Error>>(step: &str) -> impl Fn(E) -> NetnsError + '_ {
     move |error| NetnsError {
         step: step.to_owned(),
@@ -62,19 +64,21 @@ fn in_step<E: Into<io::Error>>(step: &str) -> impl Fn(E) -> NetnsError + '_ {
     }
 }
 
-/// Whether this process runs in its own namespaces.
+/// Returns whether this process runs in its own namespaces.
 pub fn is_inside() -> bool {
     std::env::var_os(INSIDE).is_some() && getppid() == Pid::from_raw(1)
 }
 
-/// Tests whether this machine allows own namespaces, and which kind of device works. The test runs
-/// in a temporary process.
+/// Tests whether this host lets a program create namespaces, and which kind of device works. The
+/// test runs in a temporary process.
 ///
 /// # Errors
 ///
 /// The first step that failed.
 pub fn probe() -> Result<Kind, NetnsError> {
     let (reader, writer) = pipe().map_err(in_step("start a process"))?;
+    // The child reports through the pipe: the name of a device, or a step and an error on two
+    // lines.
     let say = |found: Result<Kind, NetnsError>| {
         let text = match found {
             Ok(kind) => kind.name().to_owned(),
@@ -87,7 +91,8 @@ pub fn probe() -> Result<Kind, NetnsError> {
         device::usable().map_err(in_step("make a network device"))
     };
     in_child(|| {
-        // Only the new process 1 can test the rest: this one can no longer even start a thread.
+        // Only the new process 1 can test the rest, because this process can no longer even start a
+        // thread.
         let inside = own_namespaces().and_then(|()| in_child(|| say(usable())));
         if let Err(obstacle) = inside {
             say(Err(obstacle));
@@ -130,11 +135,13 @@ fn mount_proc() -> nix::Result<()> {
 ///
 /// # Errors
 ///
-/// If this machine does not allow it; see [`probe`].
+/// If this host does not allow namespaces; see [`probe`].
 pub fn run_again(arguments: Vec<OsString>) -> Result<i32, NetnsError> {
     let signals = forwarded_signals();
     signals.thread_block().map_err(in_step("block signals"))?;
     own_namespaces()?;
+    // The parent keeps one end of this pipe open, so that the child can tell whether the parent is
+    // alive.
     let (alive, keep) = pipe().map_err(in_step("start a process inside"))?;
     // SAFETY: this process has only one thread, so its copy is complete.
     match unsafe { fork() }.map_err(in_step("start a process inside"))? {
@@ -160,7 +167,7 @@ pub fn run_again(arguments: Vec<OsString>) -> Result<i32, NetnsError> {
 /// Creates the namespaces. The next child will be process 1 in them.
 fn own_namespaces() -> Result<(), NetnsError> {
     let rest = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS;
-    // Root keeps the machine's users.
+    // Root tries without a user namespace first, and so keeps the host's users.
     if !geteuid().is_root() || unshare(rest).is_err() {
         let root = FakeUser::new(0, 0);
         unshare(CloneFlags::CLONE_NEWUSER).map_err(in_step("have users of its own"))?;
@@ -181,7 +188,7 @@ fn init(alive: &OwnedFd, arguments: Vec<OsString>) -> io::Result<i32> {
     if poll(&mut ends, PollTimeout::ZERO)? > 0 {
         return Ok(255);
     }
-    // In its own process group, it receives Ctrl-C only once, from its parent.
+    // In its own process group, this process receives Ctrl-C only once, from its parent.
     setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
     let program = std::env::current_exe()?;
     mount_proc()?;
@@ -198,7 +205,8 @@ fn init(alive: &OwnedFd, arguments: Vec<OsString>) -> io::Result<i32> {
     Ok(forward_signals(&signals, pid)?)
 }
 
-/// The signals to forward, except ignored ones: once blocked, those would arrive anyway.
+/// Returns the signals to forward. Leaves out an ignored SIGHUP, because a blocked signal arrives
+/// even if it is ignored.
 fn forwarded_signals() -> SigSet {
     use Signal::{SIGCHLD, SIGINT, SIGQUIT, SIGTERM};
     let always = [SIGINT, SIGTERM, SIGQUIT, SIGCHLD];
@@ -206,6 +214,8 @@ fn forwarded_signals() -> SigSet {
     always.into_iter().chain(hangup).collect()
 }
 
+/// Forwards signals to `child`, and reaps processes until `child` ends. Returns its exit code as a
+/// shell would.
 fn forward_signals(signals: &SigSet, child: Pid) -> Result<i32, Errno> {
     loop {
         let signal = signals.wait()?;

@@ -7,7 +7,7 @@ mod system;
 
 pub use self::system::{is_inside, probe, run_again};
 
-/// Why this machine does not allow own namespaces, and how to change that.
+/// The reason why this host does not let a program create namespaces.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("this host does not allow it to {step}: {error}")]
 pub struct NetnsError {
@@ -18,7 +18,7 @@ pub struct NetnsError {
 }
 
 impl NetnsError {
-    /// The command that would allow it, or a hint.
+    /// Returns the command that would allow namespaces, or a hint.
     pub fn hint(&self) -> &'static str {
         hint()
     }
@@ -29,7 +29,7 @@ impl NetnsError {
     }
 }
 
-/// The command that would allow own namespaces on this machine, or a hint.
+/// Returns the command that would allow namespaces on this host, or a hint.
 pub fn hint() -> &'static str {
     system::hint()
 }
@@ -38,7 +38,7 @@ pub fn hint() -> &'static str {
 pub const ON_UBUNTU: &str = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
 
 tribunal_histories::named_enum! {
-    /// The kind of device that connects a node to the switch. The better one comes first.
+    /// The kind of device that connects a node to the virtual network. The better kind comes first.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
     pub enum Kind {
         /// A TUN device.

@@ -1,15 +1,15 @@
-//! For systems without network namespaces.
+//! A stub for systems without network namespaces.
 
 use std::ffi::OsString;
 
 use super::{Kind, NetnsError};
 
-/// Whether this process runs in its own namespaces: never here.
+/// Returns whether this process runs in its own namespaces, which is never the case on this system.
 pub fn is_inside() -> bool {
     false
 }
 
-/// Tests whether this machine allows own namespaces: never here.
+/// Tests whether this host allows namespaces, which this system never does.
 ///
 /// # Errors
 ///

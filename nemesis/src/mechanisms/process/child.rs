@@ -27,34 +27,39 @@ use crate::vocabulary::Node;
 
 const LAST_LINES: usize = 20;
 
-/// How long the other processes of a node may live when only its main process was killed.
+/// The time that the other processes of a node may live on when only its main process was killed.
 const OUTLIVES_MAX: Duration = Duration::from_millis(500);
 
+/// A handle to the main process of a node, which tracks its state and sends it signals.
 #[derive(Debug)]
 pub(super) struct NodeProcess {
     pub node: Node,
     pub pid: u32,
     pub tree: Arc<ProcessTree>,
     log: PathBuf,
+    /// The offset in the log at which this process's output begins.
     log_start: u64,
     state: watch::Sender<ProcessState>,
     inner: Mutex<ProcessControl>,
+    /// A channel that closes when the process has been reaped.
     reaped: Mutex<mpsc::Receiver<()>>,
 }
 
 #[derive(Debug)]
 struct ProcessControl {
-    /// Whether the process id still belongs to this process.
+    /// True while the process id still belongs to this process.
     owned: bool,
     asked: ExitRequest,
-    /// Whether only the main process was killed.
+    /// True if only the main process was killed.
     is_only_main_killed: bool,
-    /// Dropping it closes the node's input. That happens when the node or the harness is dead.
+    /// The node's standard input, which closes when this is dropped. That happens when the node or
+    /// the harness is dead.
     _stdin: Option<ChildStdin>,
 }
 
 impl NodeProcess {
-    /// Sends an event if the process ends unexpectedly.
+    /// Starts a thread that waits for the process, and sends an event if the process ends
+    /// unexpectedly.
     pub fn watch(
         node: Node,
         log: PathBuf,
@@ -102,7 +107,8 @@ impl NodeProcess {
         *self.state.borrow()
     }
 
-    /// Signals that a process can handle go to its group, others to all its descendants.
+    /// Sends a signal, and records the exit that is then expected. Signals that a process can
+    /// handle go to its group, and other signals to all its descendants.
     pub fn signal(&self, signal: Signal, asked: Option<ExitRequest>) -> Result<(), Errno> {
         let mut inner = self.inner.lock();
         if !inner.owned {
@@ -110,15 +116,15 @@ impl NodeProcess {
         }
         if let Some(asked) = asked {
             inner.asked = match (inner.asked, asked) {
-                // It may have crashed at its chosen place just before.
+                // The process may have crashed at its chosen place just before.
                 (ExitRequest::Crash(code), ExitRequest::Kill) => ExitRequest::CrashOrKill(code),
                 (_, asked) => asked,
             };
         }
         match signal {
             Signal::SIGSTOP => self.tree.send(signal),
-            // Stopped processes start no others that would be missed, and do not notice the end of
-            // others.
+            // Stop all processes first. Stopped processes start no new ones that would be missed,
+            // and do not notice that others end.
             Signal::SIGKILL => self.tree.send(Signal::SIGSTOP),
             Signal::SIGCONT => self.tree.resume(),
             _ => self.tree.scan(),
@@ -130,7 +136,7 @@ impl NodeProcess {
         }
     }
 
-    /// Kills the main process, and leaves the others a moment.
+    /// Kills the main process, and gives the other processes a moment to end by themselves.
     pub fn kill_main(&self) -> Result<(), Errno> {
         let mut inner = self.inner.lock();
         if !inner.owned {
@@ -145,6 +151,7 @@ impl NodeProcess {
         self.inner.lock().asked = asked;
     }
 
+    /// Waits up to `limit` for a state that satisfies `wanted`.
     pub async fn until(
         &self,
         limit: Duration,
@@ -164,6 +171,7 @@ impl NodeProcess {
         }
     }
 
+    /// Blocks until the process has been reaped, for at most `limit`.
     pub fn join(&self, limit: Duration) {
         let _ = self.reaped.lock().recv_timeout(limit);
     }
@@ -176,14 +184,15 @@ impl NodeProcess {
         Pid::from_raw(self.pid as i32)
     }
 
+    /// Publishes each stop and continuation of the process until it ends, and then reaps it.
     fn wait(&self) -> Exit {
         let pid = self.pid;
         loop {
             let is_stopped = matches!(self.state(), ProcessState::Stopped { .. });
             match wait::peek(self.group(), is_stopped && !wait::WAKES) {
                 Ok(WaitEvent::Stopped | WaitEvent::Continued) => {
-                    // This consumes the kernel's report. If a newer one has replaced it, that is the
-                    // current state.
+                    // This consumes the kernel's report. If a newer report has replaced it, that
+                    // report has the current state.
                     let state = match wait::take_stop_or_continue(self.group()) {
                         Some(WaitEvent::Stopped) => ProcessState::Stopped { pid },
                         Some(WaitEvent::Continued) => ProcessState::Running { pid },
@@ -220,7 +229,7 @@ impl NodeProcess {
         let asked = self.inner.lock().asked;
         let at = Instant::now();
         if !is_expected(asked, exit) {
-            // Without a listener, nobody needs the event.
+            // Sending fails only if there is no listener.
             let _ = events.send(ExitEvent {
                 node: self.node,
                 pid,
@@ -249,6 +258,7 @@ impl NodeProcess {
     }
 }
 
+/// Returns whether the last request to a process explains its exit.
 fn is_expected(asked: ExitRequest, exit: Exit) -> bool {
     match (asked, exit) {
         (ExitRequest::Nothing, _) => false,
@@ -277,7 +287,7 @@ mod tests {
         assert!(is_expected(ExitRequest::Crash(86), Exit::Code(86)));
         assert!(!is_expected(ExitRequest::Crash(86), Exit::Code(101)));
         assert!(!is_expected(ExitRequest::Crash(86), Exit::Signal(9)));
-        // As nats-server and Java say that they were asked to end.
+        // nats-server and Java exit with codes like these when they are asked to end.
         for code in [0, 1, 2, 143] {
             assert!(is_expected(ExitRequest::Stop, Exit::Code(code)), "{code}");
         }

@@ -2,14 +2,14 @@
 //!
 //! When the harness dies, the kernel kills the nodes but not their children, such as the database
 //! behind a shell wrapper. The guardian is a shell that knows every node's process group. Its input
-//! ends when the harness dies for any reason. It then kills the remaining groups and all processes
-//! with the mark of a node (`mark`). It has its own group, so that no signal to the harness ends it
-//! first.
+//! ends when the harness dies for any reason. The guardian then kills the remaining groups and all
+//! processes with the mark of a node (`mark`). It has its own group, so that no signal to the
+//! harness ends it first.
 //!
 //! A node announces itself (`?`) before it runs its program, so it never starts anything unguarded.
 //! The harness then confirms it (`+`), or withdraws it (`!`) if the program could not run.
 //!
-//! It is a shell because a fork of a multi-threaded program may not even allocate.
+//! The guardian is a shell because a fork of a multi-threaded program may not even allocate.
 
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
@@ -59,6 +59,7 @@ impl Guardian {
         Ok(Guardian { shell, pipe })
     }
 
+    /// Returns a copy of the pipe, through which a new child announces itself.
     pub fn announcer(&self) -> Option<GuardianPipe> {
         let pipe = self.pipe.lock();
         let copy = pipe.as_ref()?.as_fd().try_clone_to_owned();
@@ -69,11 +70,12 @@ impl Guardian {
         self.send('+', group);
     }
 
+    /// Withdraws the latest announcement, because the program could not run.
     pub fn forget(&self) {
         self.send('!', 0);
     }
 
-    /// The group is gone, and its number may be reused.
+    /// Stops guarding a group that is gone, because its number may be reused.
     pub fn release(&self, group: u32) {
         self.send('-', group);
     }
@@ -99,7 +101,7 @@ impl GuardianPipe {
         // node's own exit. SAFETY: this installs no handler function.
         let before = unsafe { signal(Signal::SIGPIPE, SigHandler::SigIgn) }?;
         let sent = nix::unistd::write(&self.0, &line);
-        // SAFETY: as above; it restores the previous action.
+        // SAFETY: this restores the previous action, and installs no new handler function.
         unsafe { signal(Signal::SIGPIPE, before) }?;
         Ok(sent.map(drop)?)
     }
@@ -107,6 +109,7 @@ impl GuardianPipe {
 
 impl Drop for Guardian {
     fn drop(&mut self) {
+        // Closing the pipe makes the shell kill the remaining processes and exit.
         self.pipe.lock().take();
         let _ = self.shell.wait();
     }
@@ -118,7 +121,7 @@ mod tests {
 
     use super::*;
 
-    /// Nobody's.
+    /// A mark that no process has.
     const MARK: &str = "TRIBUNAL_NODE=none-";
 
     fn sleeper() -> Child {
@@ -154,7 +157,7 @@ mod tests {
         let announcer = guardian.announcer().unwrap();
         guardian.shell.kill().unwrap();
         guardian.shell.wait().unwrap();
-        // What another test starts has the other end, too, until it runs its program.
+        // A process that another test starts also holds the other end, until it runs its program.
         while announcer.announce(1).is_ok() {
             std::thread::yield_now();
         }

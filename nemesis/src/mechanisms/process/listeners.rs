@@ -1,13 +1,16 @@
-//! The TCP addresses at which processes listen, from `/proc/PID/net/tcp` (`man 5 proc_pid_net`).
+//! Finds the TCP addresses at which processes listen, from `/proc/PID/net/tcp`
+//! (`man 5 proc_pid_net`).
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
+/// The state of a listening socket in the kernel's table.
 const LISTEN: &str = "0A";
 
-/// The processes must share a network namespace.
+/// Returns the addresses at which these processes listen. The processes must share a network
+/// namespace.
 pub(super) fn of(processes: &[u32]) -> Vec<SocketAddr> {
     let folders = processes
         .iter()
@@ -20,6 +23,8 @@ pub(super) fn of(processes: &[u32]) -> Vec<SocketAddr> {
 
     let mut addresses = BTreeSet::new();
     for table in ["tcp", "tcp6"] {
+        // The table lists the whole namespace, so read it once and keep only these processes'
+        // sockets.
         let read = |pid| fs::read_to_string(format!("/proc/{pid}/net/{table}")).ok();
         for row in processes.iter().find_map(read).unwrap_or_default().lines() {
             let columns = Vec::from_iter(row.split_whitespace());
@@ -33,7 +38,8 @@ pub(super) fn of(processes: &[u32]) -> Vec<SocketAddr> {
     addresses.into_iter().collect()
 }
 
-/// The kernel prints an address as words of four bytes, each in the byte order of the machine.
+/// Parses an address from the table. The kernel prints it as words of four bytes, each in the byte
+/// order of the host.
 fn parse_address(text: &str) -> Option<SocketAddr> {
     let (words, port) = text.split_once(':')?;
     let mut bytes = Vec::new();

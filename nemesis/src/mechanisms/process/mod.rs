@@ -70,10 +70,10 @@ pub trait NodeHost: Processes {
     /// Shuts down every node, and kills those that still run after `grace`.
     fn stop_all(&self, grace: Duration) -> BoxFuture<'_, Vec<(Node, Result<Exit, ProcessError>)>>;
 
-    /// The last lines of a node's output, if they are known.
+    /// Returns the last lines of a node's output, if they are known.
     fn last_lines(&self, node: Node) -> Vec<String>;
 
-    /// Lets all later restarts of a node use this command, unless it runs elsewhere.
+    /// Lets all later restarts of a node use this command, unless the node runs elsewhere.
     fn set_command(&self, _node: Node, _command: NodeCommand) {}
 
     /// Fetches a node's log if a command is needed for that.
@@ -85,57 +85,57 @@ pub trait NodeHost: Processes {
 /// The command that starts a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeCommand {
-    /// The program.
+    /// The program to run.
     pub program: PathBuf,
-    /// Its arguments.
+    /// The arguments of the program.
     pub arguments: Vec<String>,
     /// Environment variables, in addition to those of the harness.
     pub environment: BTreeMap<String, String>,
-    /// Its working directory.
+    /// The working directory.
     pub directory: PathBuf,
-    /// The file for its standard output and standard error.
+    /// The file for the node's standard output and standard error.
     pub log: PathBuf,
 }
 
-/// Other properties of a node's process.
+/// The properties of a node's process other than its command.
 #[derive(Clone, Debug, Default)]
 pub struct NodeSetup {
-    /// Its network namespace, if that is not the harness's.
+    /// The node's network namespace, if that is not the harness's.
     pub namespace: Option<Arc<OwnedFd>>,
-    /// Whether a line in its log marks each restart.
+    /// True if a line in the node's log marks each restart.
     pub marks_log: bool,
     /// The signal for an orderly shutdown; SIGTERM if there is none.
     pub stop: Option<Signal>,
-    /// The user that it sees instead of root.
+    /// The user that the node appears to run as, instead of root.
     pub user: Option<String>,
-    /// Log files or patterns for them, in addition to its output. They are relative to its working
-    /// directory.
+    /// Log files or patterns for them, in addition to the node's output. They are relative to its
+    /// working directory.
     pub logs: Vec<PathBuf>,
-    /// Its own clock, if it has one.
+    /// The node's own clock, if it has one.
     pub clock: Option<Arc<FakeClock>>,
-    /// Its disk, if its syncs are intercepted.
+    /// The node's disk, if its syncs are intercepted.
     pub disk: Option<Arc<FaultyDisk>>,
 }
 
 /// The way in which a process ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// It exited with this code.
+    /// The process exited with this code.
     Code(i32),
-    /// This signal killed it.
+    /// This signal killed the process.
     Signal(i32),
-    /// Its wait status was lost.
+    /// The wait status was lost.
     Unknown,
 }
 
 impl Exit {
-    /// Whether SIGKILL killed it.
+    /// Returns whether SIGKILL killed the process.
     pub fn by_kill(self) -> bool {
         self == Exit::Signal(Signal::SIGKILL as i32)
     }
 
-    /// The signal that killed it, or that it reports with an exit code of 128 plus the signal's
-    /// number, as shells and Java do.
+    /// Returns the signal that killed the process. Also recognises an exit code of 128 plus a
+    /// signal's number, as shells and Java report it.
     pub fn signal(self) -> Option<Signal> {
         match self {
             Exit::Signal(number) => Signal::try_from(number).ok(),
@@ -144,16 +144,16 @@ impl Exit {
         }
     }
 
-    /// Whether the exit code is possible for a shutdown on request: any code except those of a Rust
-    /// panic and of a crash signal.
+    /// Returns whether the exit code is possible for a shutdown on request: any code except those
+    /// of a Rust panic and of a crash signal.
     pub fn in_order(self) -> bool {
         const PANIC: i32 = 101;
         let is_code = matches!(self, Exit::Code(code) if code != PANIC);
         is_code && (self.signal().is_none() || self.from_outside())
     }
 
-    /// Whether it was killed by a signal from outside, such as one from another process, or from
-    /// the kernel when memory ran out.
+    /// Returns whether the process was killed by a signal from outside: from another process, or
+    /// from the kernel when memory ran out.
     pub fn from_outside(self) -> bool {
         use Signal::{SIGHUP, SIGINT, SIGKILL, SIGQUIT, SIGTERM};
         let signal = self.signal();
@@ -177,92 +177,92 @@ impl fmt::Display for Exit {
 /// The state of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProcessState {
-    /// It was never started.
+    /// The process was never started.
     Absent,
-    /// It runs.
+    /// The process is running.
     Running {
-        /// Its process id.
+        /// The process id.
         pid: u32,
     },
-    /// It is stopped by a signal.
+    /// The process is stopped by a signal.
     Stopped {
-        /// Its process id.
+        /// The process id.
         pid: u32,
     },
-    /// It is dead.
+    /// The process is dead.
     Exited {
-        /// The process id that it had.
+        /// The former process id.
         pid: u32,
-        /// How it ended.
+        /// The way in which the process ended.
         exit: Exit,
     },
 }
 
-/// What the harness had requested from a process before it ended.
+/// The harness's last request to a process, which determines the exits that are expected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitRequest {
-    /// To run.
+    /// The process should keep running.
     Nothing,
-    /// To die at once.
+    /// The process should die at once.
     Kill,
-    /// To crash itself, which shows by this exit code.
+    /// The process should crash by itself, with this exit code.
     Crash(i32),
-    /// To crash itself, and to die at once before it had.
+    /// The process was asked to crash with this exit code, and then killed. Either end is expected.
     CrashOrKill(i32),
-    /// To end in its own time.
+    /// The process should shut down in its own time.
     Stop,
-    /// To run, if it can over what it finds.
+    /// The process should run if it can with the data that it finds. Any end is expected.
     Try,
 }
 
 /// The unexpected end of a node process: without a request, or with a status that does not match
-/// it.
+/// the request.
 #[derive(Clone, Debug)]
 pub struct ExitEvent {
-    /// The node.
+    /// The node whose process ended.
     pub node: Node,
-    /// Its former process id.
+    /// The former process id.
     pub pid: u32,
-    /// How it ended.
+    /// The way in which the process ended.
     pub exit: Exit,
-    /// The last request to it.
+    /// The last request to the process.
     pub asked: ExitRequest,
-    /// The last lines of its output since its start.
+    /// The last lines of the process's output since its start.
     pub last_lines: Vec<String>,
     /// The file with the whole output.
     pub log: PathBuf,
-    /// The time at which its end was observed.
+    /// The time at which the end was observed.
     pub at: Instant,
 }
 
 /// A process that was killed, according to its wait status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KillInfo {
-    /// The process id that it had.
+    /// The former process id.
     pub pid: u32,
-    /// Its wait status.
+    /// The wait status.
     pub exit: Exit,
 }
 
 /// A node whose threads are all stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PauseInfo {
-    /// Its process id.
+    /// The id of the node's main process.
     pub pid: u32,
-    /// The number of its processes.
+    /// The number of the node's processes.
     pub processes: usize,
-    /// The number of its threads.
+    /// The number of threads in these processes.
     pub threads: usize,
 }
 
 /// A node that runs again after a pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ResumeInfo {
-    /// Its process id.
+    /// The id of the node's main process.
     pub pid: u32,
     /// The number of threads that run again.
     pub threads: usize,
-    /// Whether it was still stopped when it was continued.
+    /// True if the node was still stopped when it was continued.
     pub was_stopped: bool,
 }
 
@@ -276,61 +276,61 @@ pub enum ProcessError {
     /// The process could not be started.
     #[error("cannot start {} as {}", program.display(), node_name(*node))]
     Start {
-        /// Which node.
+        /// The node that was to be started.
         node: Node,
-        /// Which program.
+        /// The program that was to be run.
         program: PathBuf,
-        /// What the system said.
+        /// The error of the operating system.
         source: io::Error,
     },
-    /// It runs already.
+    /// The node is already running.
     #[error("{} is already running (pid {pid})", node_name(*node))]
     Running {
-        /// Which node.
+        /// The running node.
         node: Node,
-        /// Its process id.
+        /// The id of the running process.
         pid: u32,
     },
-    /// It was never started.
+    /// The node was never started.
     #[error("{} was never started", node_name(*node))]
     Absent {
-        /// Which node.
+        /// The node without a process.
         node: Node,
     },
-    /// It was dead already.
+    /// The node was already dead.
     #[error("{} is down: it {exit}", node_name(*node))]
     Dead {
-        /// Which node.
+        /// The dead node.
         node: Node,
-        /// How it had ended.
+        /// The way in which the node had ended.
         exit: Exit,
     },
     /// The kernel refused the signal.
     #[error("cannot send a signal to {}", node_name(*node))]
     Signal {
-        /// Which node.
+        /// The node that the signal was meant for.
         node: Node,
-        /// What the kernel said.
+        /// The kernel's error.
         source: Errno,
     },
-    /// The command that was to do it did not end well, or there is none.
+    /// The command for the action failed, or there is no such command.
     #[error("cannot {what} {}: {done}", node_name(*node))]
     Command {
-        /// Which node.
+        /// The node that the action was meant for.
         node: Node,
-        /// What was to be done.
+        /// The action, as a verb for the message.
         what: &'static str,
-        /// The command, and what came of it.
+        /// The command and its result.
         done: String,
     },
-    /// The signal was sent and nothing was seen to come of it.
+    /// The signal was sent, but its effect was not observed in time.
     #[error("{} was not seen to be {expected} within {limit_ms} ms", node_name(*node))]
     Unconfirmed {
-        /// Which node.
+        /// The node that received the signal.
         node: Node,
-        /// What was expected to be seen.
+        /// The expected state, such as `stopped`.
         expected: &'static str,
-        /// How long was waited.
+        /// The time that was waited, in milliseconds.
         limit_ms: u64,
     },
 }

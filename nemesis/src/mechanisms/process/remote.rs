@@ -1,5 +1,5 @@
-//! Nodes that run elsewhere: in containers, on other machines, or under another supervisor. The
-//! commands in the system's description control them.
+//! Controls nodes that run elsewhere: in containers, on other hosts, or under another supervisor.
+//! This uses the commands in the system's description.
 //!
 //! A command that exits with 0 has succeeded, except for a kill: if the node stays ready, it was
 //! not killed.
@@ -24,7 +24,7 @@ use crate::mechanisms::join::join_all;
 use crate::mechanisms::{BoxFuture, Processes};
 use crate::vocabulary::{Node, node_name};
 
-/// How long a killed node may still seem ready.
+/// The time for which a killed node may still seem ready.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -34,7 +34,7 @@ pub struct RemoteNodes {
     system: Arc<dyn System>,
     plans: Arc<[NodePlan]>,
     nodes: watch::Sender<BTreeMap<Node, RemoteState>>,
-    /// The nodes that it has started and must stop.
+    /// The nodes that the harness has started and must stop.
     ours: watch::Sender<Vec<Node>>,
 }
 
@@ -42,6 +42,7 @@ pub struct RemoteNodes {
 #[derive(Clone, Debug)]
 struct RemoteState {
     state: ProcessState,
+    /// The latest command for the node, with its result.
     last: String,
 }
 
@@ -77,6 +78,8 @@ impl RemoteNodes {
         Ok(remote)
     }
 
+    /// Takes control of a node, and starts it first if it is not ready and a command for that
+    /// exists.
     async fn adopt(&self, plan: &NodePlan) -> Result<(), ProcessError> {
         let mut last = "was already running".to_owned();
         let has = |action| self.system.deed(action, plan).is_some();
@@ -126,7 +129,8 @@ impl RemoteNodes {
 }
 
 impl Drop for RemoteNodes {
-    /// Stops the nodes that it started, in case an error or Ctrl-C kept the caller from doing so.
+    /// Stops the nodes that the harness has started, in case an error or Ctrl-C kept the caller
+    /// from doing so.
     fn drop(&mut self) {
         if self.ours.borrow().is_empty() {
             return;
@@ -135,7 +139,8 @@ impl Drop for RemoteNodes {
             let runtime = Builder::new_current_thread().enable_all().build()?;
             Ok(runtime.block_on(self.stop_all(Duration::ZERO)))
         };
-        // This thread may belong to a runtime, which cannot run another one.
+        // Use a new thread, because this thread may belong to a runtime, and runtimes cannot be
+        // nested.
         let stopped = thread::scope(|scope| scope.spawn(stop).join());
         let ends = stopped.into_iter().flatten().flatten();
         for error in ends.filter_map(|(_, end)| end.err()) {
@@ -172,7 +177,7 @@ impl NodeHost for RemoteNodes {
             if self.system.deed(AdminCommand::Logs, plan).is_none() {
                 return;
             }
-            // The command always prints the whole log.
+            // The command always prints the whole log, so remove the old copy first.
             let _ = std::fs::remove_file(self.output(plan, LOG));
             if let Err(error) = self.run(node, (AdminCommand::Logs, LOG)).await {
                 tracing::warn!(%error, "a node's log could not be saved");
@@ -245,7 +250,7 @@ impl Processes for RemoteNodes {
         })
     }
 
-    /// Unexpected exits are not observed here.
+    /// Only checks that the node exists, because exits of remote nodes are not observed.
     fn expect_exit(&self, node: Node, _: Option<i32>) -> Result<(), ProcessError> {
         self.plan(node).map(drop)
     }

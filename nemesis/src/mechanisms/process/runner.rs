@@ -1,5 +1,5 @@
-//! Runs commands that end by themselves. Like a node, such a command leaves no process behind:
-//! neither at its own end, nor at that of the harness.
+//! Runs commands that end by themselves. Like a node, such a command leaves no process behind,
+//! whether the command ends or the harness does.
 
 use std::fs::{self, File};
 use std::io;
@@ -17,25 +17,25 @@ use super::spawn::Spawner;
 use super::{Exit, ExitRequest, NodeCommand, NodeSetup};
 use crate::mechanisms::BoxFuture;
 
-/// A command that prints more is killed.
+/// The maximum size of a command's output. A command that prints more is killed.
 pub const OUTPUT_BYTES_MAX: u64 = 64 << 20;
 
-/// The part of such an output that is kept.
+/// The number of bytes that are kept of an output that exceeded the maximum.
 const FLOOD_BYTES_KEPT: u64 = 64 << 10;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// How long a killed command may take to die.
+/// The time that a killed command may take to die.
 const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The way in which a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandEnd {
-    /// By itself.
+    /// The command ended by itself.
     Exited(Exit),
-    /// It was killed on request.
+    /// The command was killed on request.
     Stopped,
-    /// It was killed because it printed more than [`OUTPUT_BYTES_MAX`].
+    /// The command was killed because it printed more than [`OUTPUT_BYTES_MAX`].
     Flooded,
 }
 
@@ -52,7 +52,8 @@ impl CommandRunner {
         Ok(CommandRunner { guardian, spawner })
     }
 
-    /// Runs a command until it ends, or until `stop` is ready. Dropping the result kills it too.
+    /// Runs a command until it ends, or until `stop` is ready. Dropping the future also kills the
+    /// command.
     pub fn run<'a>(
         &'a self,
         command: NodeCommand,
@@ -62,7 +63,7 @@ impl CommandRunner {
         Box::pin(async move {
             let log = command.log.clone();
             let mut spawned = self.spawner.spawn(command, setup).await?;
-            // A command that asks a question must not wait for the answer.
+            // Close the input, so that a command that asks a question does not wait for the answer.
             drop(spawned.child.stdin.take());
 
             // Any end is expected, so there are no events, and the number of a node means nothing.
@@ -93,7 +94,7 @@ struct KillOnDrop(Arc<NodeProcess>);
 
 impl Drop for KillOnDrop {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have ended already.
         let _ = self.0.signal(Signal::SIGKILL, None);
         self.0.join(KILL_TIMEOUT);
     }

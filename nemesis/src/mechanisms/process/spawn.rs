@@ -25,10 +25,11 @@ use crate::mechanisms::worker::Worker;
 pub(super) struct SpawnedNode {
     pub child: Child,
     pub tree: ProcessTree,
+    /// The offset in the log at which this process's output begins.
     pub log_start: u64,
 }
 
-/// A node to start, and the receiver of its process.
+/// A node to start, and the channel on which its process is returned.
 type SpawnJob = (NodeCommand, NodeSetup, SpawnReply);
 type SpawnReply = oneshot::Sender<io::Result<SpawnedNode>>;
 
@@ -41,6 +42,7 @@ impl Spawner {
         let prefix = mark::new_prefix();
         let guardian = match Guardian::new(&format!("{}={prefix}", mark::VARIABLE)) {
             Ok(guardian) => Some(Arc::new(guardian)),
+            // Without the kernel's help, only the guardian keeps nodes from outliving the harness.
             Err(error) if !ENDS_WITH_PARENT => return Err(error),
             Err(error) => {
                 tracing::warn!(%error, "no guardian: processes that nodes start may outlive a killed harness");

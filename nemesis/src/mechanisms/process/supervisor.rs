@@ -1,4 +1,4 @@
-//! Controls the nodes on this machine.
+//! Controls the node processes on this host.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -27,25 +27,27 @@ use crate::mechanisms::join::join_all;
 use crate::mechanisms::{BoxFuture, Processes};
 use crate::vocabulary::Node;
 
-/// How long a signal may take. A thread in a slow fsync neither stops nor dies before it returns.
+/// The time that a signal may take to have an effect. A thread in a slow fsync neither stops nor
+/// dies before the fsync returns.
 const CONFIRM: Duration = Duration::from_secs(10);
 
-/// The longest time until a node is stopped again, and the longest time that its stopped processes
-/// may run before that.
+/// The longest wait for a node to stop, before `pause` tries again.
 const STOP_WAIT_MAX: Duration = Duration::from_millis(800);
+/// The longest time for which `pause` lets blocking children run between two attempts.
 const RUN_TIME_MAX: Duration = Duration::from_millis(64);
 
 /// Starts and controls the node processes of one cluster.
 ///
-/// All processes are killed when it is dropped, or when the harness dies. Must be used within a
-/// tokio runtime.
+/// All processes are killed when the supervisor is dropped, or when the harness dies. Must be used
+/// within a tokio runtime.
 pub struct Supervisor {
     nodes: Mutex<BTreeMap<Node, NodeEntry>>,
     events: mpsc::UnboundedSender<ExitEvent>,
     guardian: Option<Arc<Guardian>>,
     /// Allows one start at a time, so that no node starts twice.
     starting: tokio::sync::Mutex<()>,
-    /// The last field: its thread must end after all nodes were killed, because they die with it.
+    /// The thread that starts the nodes. This must be the last field: nodes die with the thread, so
+    /// it must end after all nodes were killed.
     spawner: Spawner,
 }
 
@@ -56,7 +58,7 @@ struct NodeEntry {
 }
 
 impl NodeEntry {
-    /// The file that was written last, for each of its logs.
+    /// Returns the most recently written file for each of the node's log patterns.
     fn newest_logs(&self) -> Vec<PathBuf> {
         let entries = self.setup.logs.iter();
         let entries = entries.map(|entry| self.command.directory.join(entry));
@@ -136,6 +138,7 @@ impl Supervisor {
 
     async fn stop_by(&self, by: Signal, node: Node, grace: Duration) -> Result<Exit, ProcessError> {
         let child = self.child(node)?;
+        // SIGCONT lets a paused node handle the stop signal.
         for signal in [by, Signal::SIGCONT] {
             match child.signal(signal, Some(ExitRequest::Stop)) {
                 Ok(()) | Err(Errno::ESRCH) => {}
@@ -159,7 +162,7 @@ impl Supervisor {
         join_all(nodes.into_iter().map(stop))
     }
 
-    /// The last lines of output from the node's latest process.
+    /// Returns the last lines of the node's log files, and of the output of its latest process.
     pub fn last_lines(&self, node: Node) -> Vec<String> {
         let logs = self.nodes.lock().get(&node).map(NodeEntry::newest_logs);
         let beside = logs.into_iter().flatten();
@@ -228,7 +231,7 @@ impl Processes for Supervisor {
     fn kill_main(&self, node: Node) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let child = self.living(node)?;
-            // The main process of a container takes all others with it.
+            // The main process of a container takes all other processes with it.
             if child.tree.has_container() {
                 return self.kill(node).await;
             }
@@ -242,7 +245,8 @@ impl Processes for Supervisor {
     fn terminate(&self, node: Node, grace: Duration) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let pid = self.living(node)?.pid;
-            // Nodes that must be killed to stop all of them can still shut down one by one.
+            // A node whose stop signal is SIGKILL, for stopping the whole cluster, can still shut
+            // down individually.
             let signal = match self.stop_signal(node) {
                 Signal::SIGKILL => Signal::SIGTERM,
                 own => own,
@@ -340,7 +344,8 @@ impl Processes for Supervisor {
             let mut run_time = Duration::from_millis(2);
             loop {
                 send(&child, Signal::SIGSTOP, None).await?;
-                // A process that waits for the answer to a sync stops only after it.
+                // A process that waits for the harness's reply to a sync stops only after that
+                // reply.
                 self.disk(node).iter().for_each(|disk| disk.release());
                 if let Some(seen) = until_stopped(&child, stop_wait).await {
                     return Ok(PauseInfo {
@@ -407,7 +412,7 @@ async fn send(
 ) -> Result<(), ProcessError> {
     let node = child.node;
     match child.signal(signal, asked) {
-        // It has just ended, and its exit status will follow.
+        // The process has just ended, and its exit status will follow.
         Err(Errno::ESRCH) => {
             let exit = exit_of(child).await?;
             Err(ProcessError::Dead { node, exit })
@@ -432,7 +437,7 @@ async fn until_dead(child: &NodeProcess) -> Result<KillInfo, ProcessError> {
     gone.await.ok_or_else(|| unconfirmed(node, "dead"))?;
     match exit.by_kill() || exit.in_order() {
         true => Ok(KillInfo { pid, exit }),
-        // It ended by itself just before.
+        // The process ended by itself just before.
         false => Err(ProcessError::Dead { node, exit }),
     }
 }
@@ -442,6 +447,8 @@ async fn exit_of(child: &NodeProcess) -> Result<Exit, ProcessError> {
     exit.map_err(|_| unconfirmed(child.node, "dead"))
 }
 
+/// Waits until the main process and all threads of the node are stopped. Returns `None` after a
+/// timeout or an exit.
 async fn until_stopped(child: &NodeProcess, limit: Duration) -> Option<ThreadCounts> {
     let is_stopped = |state: &ProcessState| matches!(state, ProcessState::Stopped { .. });
     let settled = |state: &ProcessState| !matches!(state, ProcessState::Running { .. });
@@ -451,7 +458,8 @@ async fn until_stopped(child: &NodeProcess, limit: Duration) -> Option<ThreadCou
     all.filter(|_| is_stopped(&child.state()))
 }
 
-/// Polls a node's threads until they match: the kernel only reports its first process.
+/// Polls a node's threads until their counts satisfy `wanted`. Polling is needed because the kernel
+/// only reports changes of the first process.
 async fn until_counts(
     tree: &Arc<ProcessTree>,
     limit: Duration,

@@ -18,13 +18,14 @@ pub(super) enum WaitEvent {
     Ended(Exit),
 }
 
-/// Whether waitid wakes up when a stopped child continues. macOS records the change without waking
-/// anyone.
+/// True if waitid wakes up when a stopped child continues. macOS records the change without waking
+/// the caller.
 pub(super) const WAKES: bool = cfg!(target_os = "linux");
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Waits for a change without consuming its report. With `looks`, asks for it again and again.
+/// Waits for a change without consuming its report. With `polls`, asks repeatedly instead of
+/// blocking.
 pub(super) fn peek(child: Pid, polls: bool) -> io::Result<WaitEvent> {
     let any = libc::WEXITED | libc::WSTOPPED | libc::WCONTINUED | libc::WNOWAIT;
     let no_hang = if polls { libc::WNOHANG } else { 0 };
@@ -60,6 +61,7 @@ fn waitid(child: Pid, options: c_int) -> Result<Option<WaitEvent>, Errno> {
         Errno::result(libc::waitid(libc::P_PID, child, &mut info, options))?;
         (info.si_code, info.si_pid(), info.si_status())
     };
+    // With `WNOHANG`, a pid of 0 means that there was no report.
     Ok((pid != 0).then_some(match code {
         libc::CLD_STOPPED | libc::CLD_TRAPPED => WaitEvent::Stopped,
         libc::CLD_CONTINUED => WaitEvent::Continued,
@@ -81,7 +83,7 @@ mod tests {
         Pid::from_raw(child.id() as i32)
     }
 
-    /// Both ways of waiting, of which each system uses one.
+    /// Tests both blocking and polling, because each operating system uses only one of them.
     #[test]
     fn every_change_is_seen_waiting_or_looking() {
         for looks in [false, true] {

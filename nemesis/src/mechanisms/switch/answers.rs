@@ -1,7 +1,9 @@
-//! Loses or delays responses: all on a link, or those to the requests with certain bytes.
+//! Loses or delays responses in the packet switch: all responses on a link, or only those to
+//! requests that contain certain bytes.
 //!
-//! No protocol is known. The side that has accepted a connection sends the responses, and the response to
-//! a request is its first data that acknowledges the request.
+//! The switch knows no application protocol. The side that has accepted a connection sends the
+//! responses, and the response to a request is that side's first data that acknowledges the
+//! request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -23,6 +25,7 @@ pub enum AnswerFate {
     Late(Instant),
 }
 
+/// The active `late-answers` and `lost-answers` faults of a switch, with their hit counts.
 #[derive(Default)]
 pub struct AnswerFaults {
     faults: Vec<AnswerFault>,
@@ -35,20 +38,22 @@ struct AnswerFault {
     links: Vec<Link>,
     kind: FaultKind,
     strength: Strength,
-    /// Its `times` counts down.
+    /// The filter for requests. Its `times` counts down with each hit.
     filter: RequestFilter,
     connections: BTreeMap<ConnectionId, Connection>,
 }
 
+/// The state that one fault keeps for one connection.
 #[derive(Default)]
 struct Connection {
-    /// The last bytes of its requests, because a pattern may span packets.
+    /// The last bytes of the connection's requests. They are kept because a pattern may span
+    /// packets.
     tail: Vec<u8>,
-    /// The sequence number after these bytes.
+    /// The sequence number that follows `tail`.
     next: Option<u32>,
     /// The sequence number after a matching request that has no response yet.
     awaited: Option<u32>,
-    /// The fate of its last response that was hit. Later packets must not overtake that one.
+    /// The fate of the last response that was hit. Later packets must not overtake that response.
     fate: Option<AnswerFate>,
 }
 
@@ -87,7 +92,7 @@ impl AnswerFaults {
         self.hits.get(&(link, kind)).copied().unwrap_or(0)
     }
 
-    /// Learns from a packet who serves, and what is requested.
+    /// Learns from a packet which side is the server, and which requests match a filter.
     pub fn observe(&mut self, link: Link, packet: &[u8]) {
         let Some(tcp) = TcpSegment::parse(packet) else {
             return;
@@ -98,12 +103,15 @@ impl AnswerFaults {
             return;
         }
 
+        // Faults and connections are keyed by the direction of the responses, so reverse the link
+        // and the ports.
         let back = Link {
             from: link.to,
             to: link.from,
         };
         ports.rotate_left(2);
         for fault in self.faults.iter_mut().filter(|it| it.links.contains(&back)) {
+            // A new connection reuses these ports, so forget the old one.
             if tcp.is_handshake(packet) {
                 fault.connections.remove(&(back, ports));
             } else if fault.filter.is_selective() && tcp.has_data(packet) {
@@ -117,7 +125,7 @@ impl AnswerFaults {
         }
     }
 
-    /// `None` if the packet is left alone.
+    /// Decides whether a packet is lost or delayed. Returns `None` if it passes unchanged.
     pub fn decide(
         &mut self,
         link: Link,
@@ -128,7 +136,8 @@ impl AnswerFaults {
             return None;
         }
 
-        // Nothing tells whether a datagram is a response, so all count as one connection of them.
+        // A datagram does not show whether it is a response, so all datagrams count as the
+        // responses of one connection.
         let tcp = TcpSegment::parse(packet);
         let ports = tcp.map(|tcp| tcp.connection(packet)).unwrap_or_default();
         if tcp.is_some() && !self.server_ports.contains(&(link, [ports[0], ports[1]])) {
@@ -153,7 +162,8 @@ impl AnswerFaults {
 }
 
 impl AnswerFault {
-    /// Returns whether this packet from a server has changed the fate of its connection.
+    /// Tries to hit a packet from a server. Returns whether that has changed the fate of its
+    /// connection.
     fn try_hit(&mut self, id: ConnectionId, packet: &[u8], rng: &mut ChaCha8Rng) -> bool {
         let connection = self.connections.entry(id).or_default();
         if self.filter.times == Some(0) || connection.fate == Some(AnswerFate::Lost) {
@@ -171,7 +181,8 @@ impl AnswerFault {
             }
             connection.fate = Some(AnswerFate::Lost);
         } else if self.filter.is_selective() {
-            // A test that picks its request also counts on the time.
+            // Use the exact delay, because a test that selects its request also relies on the
+            // timing.
             connection.delay(Duration::from_millis(amount.into()));
         } else {
             connection.delay(draw_delay(amount, rng));
@@ -183,8 +194,11 @@ impl AnswerFault {
 }
 
 impl Connection {
+    /// Scans the data of a request packet for the pattern. After a match, the connection awaits a
+    /// response.
     fn read_request(&mut self, number: u32, data: &[u8], pattern: Option<&BytePattern>) {
-        // A retransmission is no new request, and no pattern spans a gap.
+        // Skip retransmitted bytes, which are not a new request. A negative count means a gap,
+        // which no pattern spans.
         let repeated = self.next.map_or(0, |next| next.wrapping_sub(number) as i32);
         if repeated >= data.len() as i32 {
             return;
@@ -200,10 +214,12 @@ impl Connection {
             self.awaited = self.awaited.or(self.next);
         }
 
+        // Keep just enough bytes to find a pattern that continues in the next packet.
         let kept = pattern.len().saturating_sub(1).min(self.tail.len());
         self.tail = self.tail.split_off(self.tail.len() - kept);
     }
 
+    /// Returns whether the packet is the awaited response, and if so stops waiting.
     fn take_awaited_response(&mut self, packet: &[u8]) -> bool {
         let Some(tcp) = TcpSegment::parse(packet).filter(|tcp| tcp.has_data(packet)) else {
             return false;

@@ -1,10 +1,11 @@
 //! Creates network devices whose other end belongs to this process.
 //!
-//! There are two kinds of ports. Both carry a `virtio_net_hdr` followed by an Ethernet frame.
+//! A *port* is this process's end of a device. There are two kinds, and both carry a
+//! `virtio_net_hdr` followed by an Ethernet frame.
 //!
 //! - `tun`: a TAP device. It needs access to /dev/net/tun.
-//! - `packet`: a pair of virtual Ethernet devices, the far one read through an AF_PACKET socket. It
-//!   needs no device file.
+//! - `packet`: a pair of virtual Ethernet devices, whose far end is read through an AF_PACKET
+//!   socket. This kind needs no device file.
 //!
 //! No device uses ARP, so all its frames have its own Ethernet address, and only [`Port`] sees them.
 
@@ -23,9 +24,11 @@ pub use crate::mechanisms::netns::Kind;
 
 const DEVICE: &str = "net0";
 
-/// The name that entry points expect. Only a new namespace gets it, so [`remove`] never meets a real one.
+/// The device name that the entry points of images expect. Only a new namespace gets this name, so
+/// [`remove`] never hits a real device.
 const CONTAINER_DEVICE: &str = "eth0";
 
+/// The size of the `virtio_net_hdr` in front of each packet.
 pub(super) const HEADER: usize = 10;
 
 // From linux/if_packet.h and linux/veth.h; missing in libc.
@@ -42,8 +45,8 @@ const IFLA_ALT_IFNAME: u16 = 53;
 
 const ETHERNET_HEADER: usize = 14;
 
-/// The addresses and masks of multicast, and of the broadcast to everybody. A process has no default route,
-/// so without these a program would have to name the device.
+/// The addresses and masks of multicast, and of the broadcast to all hosts. A process has no
+/// default route, so without these routes a program would have to name the device.
 const GROUP_ROUTES: [(Ipv4Addr, Ipv4Addr); 2] = [
     (Ipv4Addr::new(224, 0, 0, 0), Ipv4Addr::new(240, 0, 0, 0)),
     (Ipv4Addr::BROADCAST, Ipv4Addr::BROADCAST),
@@ -68,7 +71,8 @@ fn in_thread<T: Send>(work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
     done.unwrap_or_else(|_| Err(Error::other("a thread panicked")))
 }
 
-/// The network namespace of the calling thread. It exists as long as this is open.
+/// Opens the network namespace of the calling thread. The namespace exists as long as the
+/// descriptor is open.
 pub fn here() -> Result<OwnedFd> {
     Ok(File::open("/proc/thread-self/ns/net")?.into())
 }
@@ -81,21 +85,21 @@ pub fn within<T: Send>(namespace: &OwnedFd, work: impl FnOnce() -> Result<T> + S
     })
 }
 
-/// The namespace for the far ends of devices. Nothing listens there, because the kernel would
-/// answer packets, too.
+/// Returns the namespace for the far ends of devices. Nothing listens there, because the kernel
+/// would otherwise respond to packets too.
 pub fn far_side(kind: Kind) -> Result<OwnedFd> {
     if kind == Kind::Tun {
         return here();
     }
     in_thread(|| {
         unshare(CloneFlags::CLONE_NEWNET)?;
-        // Otherwise it would send packets of its own.
+        // With IPv6, the far side would send packets of its own.
         disable_ipv6();
         here()
     })
 }
 
-/// Applies to the devices that the calling thread's namespace gets from now on.
+/// Disables IPv6 for the devices that the calling thread's namespace gets from now on.
 fn disable_ipv6() {
     // The kernel may have no IPv6.
     let _ = std::fs::write("/proc/sys/net/ipv6/conf/default/disable_ipv6", "1");
@@ -113,8 +117,8 @@ pub struct Port {
 }
 
 impl Port {
-    /// Creates a device with this address in the calling thread's namespace. With `stays`, it
-    /// exists until the namespace is removed, which takes the kernel less time.
+    /// Creates a device with this address in the calling thread's namespace. With `stays`, the
+    /// device exists until the namespace is removed, which takes the kernel less time.
     pub fn open(kind: Kind, address: Ipv4Addr, far_side: &OwnedFd, stays: bool) -> Result<Port> {
         let port = Port::open_named(DEVICE, kind, address, far_side, stays)?;
         for (network, mask) in GROUP_ROUTES {
@@ -130,9 +134,10 @@ impl Port {
         far_side: &OwnedFd,
         gateway: Ipv4Addr,
     ) -> Result<Port> {
-        // With an address of IPv6, `localhost` would be ::1 first.
+        // With an IPv6 address, `localhost` would resolve to ::1 first.
         disable_ipv6();
         let port = Port::open_named(CONTAINER_DEVICE, kind, address, far_side, true)?;
+        // A gateway outside the device's /24 subnet needs a route of its own.
         if address.octets()[..3] != gateway.octets()[..3] {
             port.add_route_to(gateway)?;
         }
@@ -184,7 +189,7 @@ impl Port {
 
     /// Gives the device another address, without a subnet.
     pub(super) fn add_address(&self, address: Ipv4Addr) -> Result<()> {
-        // A label of its own keeps the first address (`man 7 netdevice`).
+        // A separate label keeps the first address from being replaced (`man 7 netdevice`).
         let label = format!("{}:{:x}", self.name, address.to_bits());
         for (call, given) in [
             (libc::SIOCSIFADDR, address),
@@ -227,7 +232,8 @@ impl Port {
         Ok(())
     }
 
-    /// Allows TCP segments of up to 64 KiB, unless a fault must select single packets.
+    /// Allows or forbids TCP segments of up to 64 KiB. They are forbidden while a fault must select
+    /// single packets.
     pub(super) fn pass_segments(&self, whole: bool) -> Result<()> {
         let mut value = [ETHTOOL_STSO, u32::from(whole)];
         let mut request = if_request(self.name);
@@ -244,7 +250,7 @@ impl Port {
         size.checked_sub(ETHERNET_HEADER)
     }
 
-    /// Writes a packet. A full device drops it, like a real one.
+    /// Writes a packet. A full device drops the packet, as a real device would.
     pub(super) fn write(&self, packet: &[u8]) {
         let (header, packet) = packet.split_at(HEADER);
         let parts = [header, &self.ethernet, packet].map(IoSlice::new);
@@ -268,13 +274,13 @@ fn change_named(name: &str, attributes: &[u8]) -> Result<()> {
     netlink(libc::RTM_SETLINK, 0, &[&name, attributes].concat())
 }
 
-/// The number of the device in the calling thread's namespace.
+/// Returns the index of the device in the calling thread's namespace.
 pub(super) fn index() -> u32 {
     // SAFETY: the name ends with a zero.
     unsafe { libc::if_nametoindex(c_string(DEVICE).as_ptr().cast()) }
 }
 
-/// The device belongs to the namespace of the thread that opens the file.
+/// Creates a TAP device in the namespace of the calling thread.
 fn open_tap(name: &str, stays: bool) -> Result<File> {
     let mut options = OpenOptions::new();
     options.custom_flags(libc::O_NONBLOCK);
@@ -295,13 +301,15 @@ fn open_tap(name: &str, stays: bool) -> Result<File> {
     Ok(tun)
 }
 
+/// Creates a pair of virtual Ethernet devices, and returns a packet socket on the far end.
 fn open_packet(name: &str, address: Ipv4Addr, far_side: &OwnedFd) -> Result<File> {
     let far_name = format!("port{:x}", address.to_bits());
     remove();
     create_veth(name, &far_name, far_side)?;
     within(far_side, || {
         set_up(&far_name, libc::IFF_NOARP)?;
-        // Without a protocol until it is bound: otherwise packets of all devices would queue up.
+        // Give the socket no protocol until it is bound. Otherwise the packets of all devices would
+        // queue up.
         let socket = socket(libc::AF_PACKET, libc::SOCK_RAW | libc::SOCK_NONBLOCK)?;
         set_option(&socket, libc::SOL_PACKET, PACKET_VNET_HDR, 1)?;
         set_option(&socket, libc::SOL_PACKET, PACKET_IGNORE_OUTGOING, 1)?;
@@ -343,6 +351,7 @@ fn create_veth(name: &str, peer: &str, far_side: &OwnedFd) -> Result<()> {
     netlink(libc::RTM_NEWLINK, flags, &body.concat())
 }
 
+/// Encodes a netlink attribute: its length, its type, and its value padded to four bytes.
 pub(super) fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
     let mut bytes = ((value.len() + 4) as u16).to_ne_bytes().to_vec();
     bytes.extend(kind.to_ne_bytes());
@@ -355,7 +364,7 @@ fn c_string(name: &str) -> Vec<u8> {
     [name.as_bytes(), &[0]].concat()
 }
 
-/// Sends a request about a device.
+/// Sends a netlink request about a device.
 fn netlink(what: u16, flags: i32, attributes: &[u8]) -> Result<()> {
     let header = [0; 16]; // struct ifinfomsg
     send_netlink(what, flags, &[&header, attributes].concat())
@@ -373,6 +382,7 @@ pub(super) fn send_netlink(what: u16, flags: i32, body: &[u8]) -> Result<()> {
     let mut answer = [0_u8; 1024];
     netlink.write_all(&message)?;
     let _ = netlink.read(&mut answer)?;
+    // The acknowledgement has a negated error code after its 16-byte header.
     match i32::from_ne_bytes([answer[16], answer[17], answer[18], answer[19]]) {
         0 => Ok(()),
         error => Err(Error::from_raw_os_error(-error)),

@@ -1,4 +1,6 @@
-//! The thread that forwards packets.
+//! The forwarding thread of the packet switch, and the state that it shares with the faults. The
+//! thread reads packets from every node's port, applies the rules of their link, and writes them to
+//! the receiver.
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
@@ -23,27 +25,29 @@ use crate::mechanisms::ObservedCalls;
 use crate::mechanisms::links::{Link, LinkError, Probe};
 use crate::vocabulary::{Cut, Node};
 
-/// The number of packets from one port before the others get a turn.
+/// The number of packets that are read from one port before the other ports get a turn.
 const BURST: usize = 16;
 
-/// The times of the clients' packets are kept with this precision, which is less than a process needs
-/// to start, and for at least 100 s of steady traffic.
+/// The precision with which the times of the clients' packets are kept. It is less than a process
+/// needs to start.
 const CLIENT_TIMES_STEP: Duration = Duration::from_millis(1);
+/// The maximum number of such times, which covers at least 100 s of steady traffic.
 const CLIENT_TIMES_MAX: usize = 100_000;
 
-/// A heal delivers the delayed packets of a link if any would wait longer. Its probe waits behind them.
+/// The longest that a delayed packet may still wait after a heal, whose probe queues behind it. If
+/// any packet would wait longer, the heal delivers all delayed packets of the link.
 const BACKLOG_AT_HEAL_MAX: Duration = Duration::from_millis(500);
 
 /// The ports of all nodes, and the state of the links between them.
 pub(super) struct SwitchFabric {
     ports: BTreeMap<Node, Port>,
-    /// It is locked before the state.
+    /// The delayed packets. Lock this before `state`.
     queue: Mutex<DelayQueue>,
     state: Mutex<FabricState>,
     power: Mutex<PowerStates>,
     /// The node of each address.
     owners: RwLock<BTreeMap<Ipv4Addr, Node>>,
-    /// The addresses of the nodes that own ports of 127.0.0.1.
+    /// For each routed port of 127.0.0.1, the address of the node that owns it.
     localhost_ports: RwLock<BTreeMap<u16, Ipv4Addr>>,
 }
 
@@ -62,6 +66,7 @@ impl FabricState {
     pub fn observed_calls(&self) -> Vec<ObservedCalls> {
         let among_nodes = |link: &Link| link.from != HARNESS && link.to != HARNESS;
         let mut calls = Vec::new();
+        // A connection is counted on the link that accepts it, so the call is the reverse link.
         for (answers, rules) in &self.links {
             if rules.accepted > 0 && among_nodes(answers) {
                 let link = Link {
@@ -78,14 +83,16 @@ impl FabricState {
         calls
     }
 
-    /// Responses to clients do not count.
+    /// Returns the time at which a node last sent data to a peer. Responses to clients do not
+    /// count.
     pub fn last_sent(&self, node: Node) -> Option<Instant> {
         let links = self.links.iter();
         let to_peers = links.filter(|(link, _)| link.from == node && link.to != HARNESS);
         to_peers.filter_map(|(_, rules)| rules.last_sent).max()
     }
 
-    /// `None` if there is no such link.
+    /// Decides the fate of a packet by the link's rules, and then by the faults on responses.
+    /// Returns `None` if there is no such link.
     fn decide(
         &mut self,
         link: Link,
@@ -153,7 +160,8 @@ impl SwitchFabric {
         }
     }
 
-    /// Reads or changes the rules of a link. After it returns, no packet follows the old ones.
+    /// Reads or changes the rules of a link. After this call returns, no packet follows the old
+    /// rules.
     pub fn with_rules<T>(
         &self,
         link: Link,
@@ -193,6 +201,7 @@ impl SwitchFabric {
 
         loop {
             let next = self.queue.lock().waiting.peek().map(|Reverse(next)| next.0);
+            // Sleep until a port has a packet, or the next delayed packet is due.
             let pause = next.map(|due| due.saturating_duration_since(Instant::now()).into());
             // Interrupted or not, check every port.
             let _ = ppoll(&mut polled, pause, None);
@@ -224,7 +233,8 @@ impl SwitchFabric {
         } else if let Some(to) = self.find_receiver(packet) {
             self.send(Link { from, to }, packet, queue);
         } else if let Some(reset) = TcpSegment::parse(packet).and_then(|tcp| tcp.reset(packet)) {
-            // A default route leads nowhere, and its users need not wait for a timeout to learn that.
+            // The address has no owner. Reset the connection, so that the sender need not wait for
+            // a timeout to learn that.
             self.write(from, &reset);
         }
     }
@@ -238,8 +248,8 @@ impl SwitchFabric {
     }
 
     fn find_localhost_receiver(&self, packet: &[u8]) -> Option<Node> {
-        // These ports are the same in every run, so only its source tells that a request is left over
-        // from the run before.
+        // These ports are the same in every run, so only the source address shows that a request is
+        // left over from the previous run.
         let source = packet::source_address(packet)?;
         let port = packet::destination_port(packet)?;
         let [network @ .., owner] = self.localhost_ports.read().get(&port)?.octets();
@@ -249,6 +259,8 @@ impl SwitchFabric {
         Some(owner)
     }
 
+    /// Applies the power state and the rules of a link to one packet, and delivers, delays or drops
+    /// it.
     fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
         let Link { from, to } = link;
         if !self.power.lock().may_send(link, packet) && !is_probe(packet) {
@@ -289,6 +301,7 @@ impl SwitchFabric {
             }
             PacketFate::Dropped => {}
         }
+        // The packet did not pass. If it was a probe, record how the cut stopped it.
         if let Some(probe) = packet::datagram(packet, PROBE_PORT)
             && let Ok(number) = probe.try_into()
             && let Some(cut) = state.links[&link].cuts.strongest()
@@ -315,7 +328,7 @@ impl SwitchFabric {
         }
     }
 
-    /// Like [`SwitchFabric::deliver_backlog`], unless all packets are due soon.
+    /// Like [`SwitchFabric::deliver_backlog`], but does nothing if all packets are due soon.
     pub fn release_backlog(&self, link: Link) {
         let soon = Instant::now() + BACKLOG_AT_HEAL_MAX;
         let is_late = |Reverse((due, _, on, _)): &DelayedPacket| *on == link && *due > soon;
@@ -359,7 +372,8 @@ impl SwitchFabric {
         self.ports.get(&node).map(|port| port.address)
     }
 
-    /// Gives a node an address unless that is its first one, and all others a route to it.
+    /// Gives a node an address, unless that is its first address, and gives all other nodes a route
+    /// to it.
     pub fn add_address(&self, node: Node, address: Ipv4Addr) -> std::io::Result<()> {
         for (owner, port) in &self.ports {
             match (*owner == node, port.address == address) {
@@ -398,7 +412,7 @@ impl SwitchFabric {
     }
 }
 
-/// Probes test the cuts of a link, so nothing else stops them.
+/// Returns whether a packet is a probe. Probes test the cuts of a link, so nothing else stops them.
 fn is_probe(packet: &[u8]) -> bool {
     packet::datagram(packet, PROBE_PORT).is_some()
 }

@@ -19,7 +19,8 @@ use std::net::Ipv4Addr;
 
 use super::device::{self, attribute, send_netlink};
 
-/// Any routing table that the kernel does not use itself.
+/// The number of the routing table for these ports. Any table that the kernel does not use itself
+/// would do.
 const TABLE: u8 = 77;
 
 // The priorities of rules. The kernel's rule for local addresses must move behind those for ports.
@@ -36,16 +37,18 @@ const IPV4_DEVCONF_ACCEPT_LOCAL: u16 = 23;
 const IPV4_DEVCONF_ROUTE_LOCALNET: u16 = 26;
 
 /// Prepares the calling thread's namespace, whose address is `own`, for a port of localhost. Unless
-/// the namespace `is_owner`, packets for that port leave it.
+/// `is_owner` is true, packets for that port leave the namespace.
 pub fn add_port(own: Ipv4Addr, port: u16, is_owner: bool) -> Result<()> {
     allow_localhost_on_device()?;
-    // Containers have /proc/sys read-only, and only ports as high as gRPC's 50051 need this.
+    // Ignore a failure. Containers have /proc/sys read-only, and only ports as high as gRPC's 50051
+    // need the reservation.
     let _ = reserve_port(port);
     if is_owner {
         return Ok(());
     }
 
     add_route(own)?;
+    // The first time, move the kernel's rule for local addresses behind the rules for ports.
     if add_rule(&rule(LOCAL_PRIORITY, libc::RT_TABLE_LOCAL))? {
         send_netlink(
             libc::RTM_DELRULE,
@@ -91,7 +94,7 @@ fn add_route(own: Ipv4Addr) -> Result<()> {
     )
 }
 
-/// A rule that looks up all packets in a table.
+/// Encodes a rule that looks up all packets in a table.
 fn rule(priority: u32, table: u8) -> Vec<u8> {
     // struct fib_rule_hdr
     let mut rule = vec![libc::AF_INET as u8, 0, 0, 0, table, 0, 0, FR_ACT_TO_TBL];
@@ -100,7 +103,8 @@ fn rule(priority: u32, table: u8) -> Vec<u8> {
     rule
 }
 
-/// Returns whether the rule is new. The harness keeps its rules from one run to the next.
+/// Adds a rule, and returns whether it is new. The harness keeps its rules from one run to the
+/// next.
 fn add_rule(rule: &[u8]) -> Result<bool> {
     match send_netlink(
         libc::RTM_NEWRULE,

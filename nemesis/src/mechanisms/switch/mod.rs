@@ -14,9 +14,9 @@
 //! A multicast or broadcast goes to every other port, and each copy follows the rules of its link. No
 //! port leads out of these namespaces.
 //!
-//! The harness keeps its namespace when a run is over, and its kernel keeps repeating what clients
-//! had sent. So the network of the next run has other addresses, such as 10.77.1.N: otherwise a
-//! request of one run could reach a node of another.
+//! The harness keeps its namespace when a run is over, and its kernel keeps retransmitting the
+//! clients' packets. So the network of the next run has other addresses, such as 10.77.1.N:
+//! otherwise a request of one run could reach a node of another.
 //!
 //! | module | holds |
 //! |---|---|
@@ -32,7 +32,7 @@
 //!
 //! After a cut, TCP stays silent until its next retransmission, for another third of the cut's
 //! length. To avoid that, the switch keeps the first missing packet of every stopped connection and
-//! delivers it at the heal. The answer to it restarts the connection at once.
+//! delivers it at the heal. The response to that packet restarts the connection at once.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -64,6 +64,7 @@ mod rules;
 use device::{Kind, Port};
 use forward::SwitchFabric;
 
+/// The node number of the harness, whose port all clients share.
 const HARNESS: Node = 254;
 
 /// The port for probes. Nothing else uses it in these namespaces.
@@ -83,7 +84,7 @@ struct NodeNetns {
     probes: UdpSocket,
 }
 
-/// The address of a node in the network with the number 0.
+/// Returns the address of a node in the network with the number 0.
 pub fn address(node: Node) -> Ipv4Addr {
     address_in(0, node)
 }
@@ -109,8 +110,9 @@ impl Switch {
         Switch::set_up_with_containers(network, nodes, &BTreeMap::new())
     }
 
-    /// Like [`Switch::set_up_numbered`]. The nodes in `containers` get `eth0` and a default route, as in
-    /// Docker. One with an address of its own needs [`Switch::add_address`] before processes reach it.
+    /// Like [`Switch::set_up_numbered`]. The nodes in `containers` get `eth0` and a default route,
+    /// as in Docker. A container with a fixed address needs [`Switch::add_address`] before
+    /// processes can reach it.
     pub fn set_up_with_containers(
         network: u16,
         nodes: &[Node],
@@ -123,6 +125,7 @@ impl Switch {
         let own = Port::open(kind, address_in(network, HARNESS), &far_side, false)?;
         let mut ports = BTreeMap::from([(HARNESS, own)]);
         let mut netns = BTreeMap::new();
+        // Each node's namespace is created in a thread of its own, which moves into that namespace.
         thread::scope(|scope| {
             let make = |node: &Node| {
                 let (usual, far_side) = (address_in(network, *node), &far_side);
@@ -165,19 +168,19 @@ impl Switch {
         Switch::set_up_numbered(network, nodes)
     }
 
-    /// The address of a node.
+    /// Returns the address of a node.
     pub fn address(&self, node: Node) -> Ipv4Addr {
         self.fabric
             .address_of(node)
             .unwrap_or(address_in(self.network, node))
     }
 
-    /// The address of the harness, and so of drivers and tests.
+    /// Returns the address of the harness, which drivers and tests share.
     pub fn gateway(&self) -> Ipv4Addr {
         self.address(HARNESS)
     }
 
-    /// Gives a node another address of its choice, at which all others reach it.
+    /// Gives a node a further address, at which all other nodes reach it.
     ///
     /// # Errors
     ///
@@ -203,13 +206,13 @@ impl Switch {
         Ok(())
     }
 
-    /// Lets nothing pass between two nodes, for good.
+    /// Blocks all traffic between two nodes permanently.
     pub fn separate(&self, one: Node, other: Node) {
         let links = [(one, other), (other, one)].map(|(from, to)| Link { from, to });
         self.fabric.lock().separated.extend(links);
     }
 
-    /// The network namespace of a node.
+    /// Returns the network namespace of a node.
     pub fn namespace(&self, node: Node) -> Option<Arc<OwnedFd>> {
         let room = self.netns.get(&node)?;
         Some(Arc::clone(&room.namespace))
@@ -227,6 +230,7 @@ impl Switch {
         let deadline = Instant::now() + limit;
         loop {
             let mut bytes = [0; 8];
+            // Record every probe that has arrived, because other tasks may be waiting for theirs.
             while matches!(to.probes.recv(&mut bytes), Ok(8)) {
                 let number = u64::from_be_bytes(bytes);
                 self.fabric.lock().probes.insert(number, Probe::Passed);
@@ -243,7 +247,8 @@ impl Switch {
     }
 }
 
-/// Only a container has a `gateway`.
+/// Moves the calling thread into a new namespace, and creates a node's device there. Only a
+/// container has a `gateway`.
 fn new_netns(
     address: Ipv4Addr,
     gateway: Option<Ipv4Addr>,
@@ -262,7 +267,8 @@ fn new_netns(
 }
 
 impl NodeNetns {
-    /// The Unix sockets in it that have a path, which other namespaces can reach.
+    /// Returns the Unix sockets in this namespace that have a path, which other namespaces can
+    /// reach.
     fn unix_sockets(&self) -> Vec<PathBuf> {
         let read = || std::fs::read_to_string("/proc/thread-self/net/unix");
         let table = device::within(&self.namespace, read).unwrap_or_default();
@@ -307,6 +313,7 @@ impl Network for Switch {
         self.fabric
             .with_rules(link, |rules| rules.treat(how, level))?;
         self.fabric.pass_segments(link.from);
+        // At the heal, deliver the packets that are still delayed.
         match (how, level) {
             (FaultKind::Delay, None) => self.fabric.release_backlog(link),
             (FaultKind::HELD_LINKS, None) => self.fabric.deliver_backlog(link),
@@ -380,7 +387,7 @@ impl Network for Switch {
         Box::pin(self.send_probe(link, limit))
     }
 
-    /// The senders repeat lost packets, so nothing is held.
+    /// Returns at once. The senders retransmit lost packets, so no data waits in the switch.
     fn settled(&self, link: Link, _limit: Duration) -> BoxFuture<'_, DrainResult> {
         Box::pin(async move {
             match self.cut_of(link) {

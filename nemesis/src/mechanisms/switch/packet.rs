@@ -1,4 +1,5 @@
-//! Reads and writes IPv4 and TCP packets, as far as cuts need it.
+//! Reads and writes IPv4 and TCP packets, as far as the faults of the switch need it. Every packet
+//! begins with a `virtio_net_hdr`, which the IP header follows.
 //!
 //! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
 
@@ -6,6 +7,7 @@ use std::net::Ipv4Addr;
 
 use super::device::HEADER;
 
+/// The offset of the IP header in a packet.
 const IP: usize = HEADER;
 
 const IGMP: u8 = 2;
@@ -36,7 +38,8 @@ pub fn source_address(packet: &[u8]) -> Option<Ipv4Addr> {
     Some(octets.into())
 }
 
-/// The port of TCP or UDP. Of a fragmented datagram, only the first part has one.
+/// Returns the destination port of a TCP or UDP packet. Only the first fragment of a datagram has a
+/// port.
 pub fn destination_port(packet: &[u8]) -> Option<u16> {
     let start = after_ip(packet)?;
     let port = packet.get(start + 2..start + 4)?;
@@ -46,8 +49,9 @@ pub fn destination_port(packet: &[u8]) -> Option<u16> {
     Some(u16::from_be_bytes([port[0], port[1]]))
 }
 
-/// Whether it is a multicast, or a broadcast to the subnet or to everybody. The kernel's reports on
-/// its multicast groups do not count: every port gets every group anyway.
+/// Returns whether a packet is a multicast, or a broadcast to the subnet or to all hosts. The
+/// kernel's reports on its multicast groups do not count, because every port gets every group
+/// anyway.
 pub fn is_for_all(packet: &[u8]) -> bool {
     let Some(&[version, .., a, b, c, d]) = packet.get(IP..IP + 20) else {
         return false;
@@ -56,8 +60,8 @@ pub fn is_for_all(packet: &[u8]) -> bool {
     version >> 4 == 4 && is_group && packet[IP + 9] != IGMP
 }
 
-/// Whether a program has sent it: it opens a connection or has data. The kernel sends the others by
-/// itself, also long after a program is done.
+/// Returns whether a program has sent a packet, which is so if it opens a connection or has data.
+/// The kernel sends other packets by itself, even long after a program is done.
 pub fn is_from_program(packet: &[u8]) -> bool {
     match TcpSegment::parse(packet) {
         Some(tcp) => tcp.has_data(packet) || tcp.flags(packet) & SYN != 0,
@@ -65,6 +69,7 @@ pub fn is_from_program(packet: &[u8]) -> bool {
     }
 }
 
+/// Returns the payload of a UDP packet to this port, or `None` for any other packet.
 pub fn datagram(packet: &[u8], port: u16) -> Option<&[u8]> {
     let start = after_ip(packet)?;
     let to = packet.get(start + 2..start + 4)?;
@@ -72,10 +77,12 @@ pub fn datagram(packet: &[u8], port: u16) -> Option<&[u8]> {
     is_it.then(|| packet.get(start + 8..)).flatten()
 }
 
+/// Returns the offset at which the IP header ends.
 fn after_ip(packet: &[u8]) -> Option<usize> {
     Some(IP + usize::from(packet.get(IP)? & 15) * 4)
 }
 
+/// The offsets of the TCP header and of the payload within a packet.
 #[derive(Clone, Copy)]
 pub struct TcpSegment {
     start: usize,
@@ -108,8 +115,9 @@ impl TcpSegment {
         self.number(packet, 4)
     }
 
-    /// Whether its sender has received all bytes before this sequence number.
+    /// Returns whether the packet's sender has received all bytes before this sequence number.
     pub fn acknowledges(self, packet: &[u8], number: u32) -> bool {
+        // Sequence numbers wrap around, so compare them by their signed difference.
         self.number(packet, 8).wrapping_sub(number) as i32 >= 0
     }
 
@@ -121,7 +129,7 @@ impl TcpSegment {
         packet.len() > self.payload
     }
 
-    /// Whether it opens or accepts a connection.
+    /// Returns whether the packet opens or accepts a connection.
     pub fn is_handshake(self, packet: &[u8]) -> bool {
         self.flags(packet) & SYN != 0
     }
@@ -130,18 +138,19 @@ impl TcpSegment {
         self.flags(packet) & RST != 0
     }
 
-    /// Whether it is the second step of the handshake.
+    /// Returns whether the packet is the second step of the handshake.
     pub fn accepts_connection(self, packet: &[u8]) -> bool {
         self.flags(packet) & (SYN | ACK) == SYN | ACK
     }
 
-    /// Whether it carries more than an acknowledgement.
+    /// Returns whether the packet carries more than an acknowledgement.
     pub fn has_content(self, packet: &[u8]) -> bool {
         let flags = self.flags(packet);
         self.has_data(packet) || flags & (FIN | RST) != 0 || flags & (SYN | ACK) == SYN
     }
 
-    /// Whether the receiver needs it before an older packet of the same connection.
+    /// Returns whether the receiver needs this packet before `older`, which is of the same
+    /// connection.
     pub fn is_missed_before(self, packet: &[u8], older: &[u8]) -> bool {
         let Some(other) = TcpSegment::parse(older) else {
             return true;
@@ -151,6 +160,8 @@ impl TcpSegment {
                 let ahead = self.number(packet, 4).wrapping_sub(other.number(older, 4));
                 ahead as i32 <= 0
             }
+            // A packet with content comes before a bare acknowledgement. Of two acknowledgements,
+            // the newer wins.
             (speaks, spoke) => speaks || !spoke,
         }
     }
@@ -167,7 +178,8 @@ impl TcpSegment {
         }
     }
 
-    /// A copy with only the acknowledgement, or `None` if there is none.
+    /// Returns a copy of the packet with only its acknowledgement, or `None` if it acknowledges
+    /// nothing.
     pub fn ack_only(self, packet: &[u8]) -> Option<Vec<u8>> {
         let flags = self.flags(packet);
         if flags & ACK == 0 || flags & RST != 0 {
@@ -181,12 +193,15 @@ impl TcpSegment {
         Some(ack)
     }
 
-    /// Flips a bit of the payload, if there is one, so that the checksum is wrong.
+    /// Flips a bit of the payload, so that the checksum is wrong. Returns false if there is no
+    /// payload.
     pub fn corrupt(self, packet: &mut [u8], random: u32) -> bool {
         let length = packet.len() - self.payload;
         if length == 0 {
             return false;
         }
+        // Fill in the checksum first. Otherwise the receiver would trust the packet without
+        // checking it.
         if packet[0] & NEEDS_CHECKSUM != 0 {
             self.fill_checksums(packet);
         }
@@ -194,12 +209,15 @@ impl TcpSegment {
         true
     }
 
-    /// The reset that a closed port would send as an answer. `None` for a reset.
+    /// Returns the reset that a closed port would send in response. `None` if the packet is itself
+    /// a reset.
     pub fn reset(self, packet: &[u8]) -> Option<Vec<u8>> {
         let flags = self.flags(packet);
         if flags & RST != 0 {
             return None;
         }
+        // As in RFC 9293, acknowledge a packet without ACK. Otherwise use its acknowledgement as
+        // the sequence number.
         let (number, acknowledged, answer) = match flags & ACK {
             0 => {
                 let length = packet.len() - self.payload + usize::from(flags & SYN != 0);
@@ -210,6 +228,7 @@ impl TcpSegment {
         };
         let (from, to) = (&packet[IP + 12..IP + 16], &packet[IP + 16..IP + 20]);
         let mut reset = vec![0; HEADER];
+        // An IPv4 header for 40 bytes in all, with a TTL of 64.
         reset.extend([0x45, 0, 0, 40, 0, 0, 0, 0, 64, TCP, 0, 0]);
         reset.extend(to);
         reset.extend(from);
@@ -223,7 +242,8 @@ impl TcpSegment {
         Some(reset)
     }
 
-    /// A reset to the receiver in place of this packet. `None` if it would open the connection.
+    /// Returns a reset for the receiver, to replace this packet. `None` if the packet would open
+    /// the connection.
     pub fn forward_reset(self, packet: &[u8]) -> Option<Vec<u8>> {
         let mut ended = self.ack_only(packet)?;
         ended[self.start + 13] = RST | ACK;
@@ -237,6 +257,8 @@ impl TcpSegment {
         let checksum = !fold(sum(&packet[IP..self.start]));
         packet[IP + 10..IP + 12].copy_from_slice(&checksum.to_be_bytes());
         packet[self.start + 16..self.start + 18].fill(0);
+        // The TCP checksum also covers a pseudo-header: both addresses, the protocol and the
+        // length.
         let length = (packet.len() - self.start) as u64;
         let addresses = sum(&packet[IP + 12..IP + 20]);
         let total = addresses + u64::from(TCP) + length + sum(&packet[self.start..]);
@@ -245,7 +267,7 @@ impl TcpSegment {
     }
 }
 
-/// The sum of 16-bit words for the Internet checksum (RFC 1071).
+/// Returns the sum of 16-bit words for the Internet checksum (RFC 1071).
 fn sum(bytes: &[u8]) -> u64 {
     let words = bytes.chunks(2);
     let word = |pair: &[u8]| u64::from(pair[0]) << 8 | u64::from(*pair.get(1).unwrap_or(&0));

@@ -1,9 +1,9 @@
 //! Makes a node without power silent, although its network namespace lives on.
 //!
-//! The kernel closes the connections of a killed process, and a dead machine closes none. So the switch
-//! answers what such connections send with a reset, which their peers never see. A peer learns of the
-//! loss only when it sends something after the restart, and the node's kernel resets it (RFC 9293,
-//! §3.5.1).
+//! The kernel closes the connections of a killed process, but a dead host closes none. So the
+//! switch swallows the packets of such connections, and responds to the node with a reset, which
+//! the peers never see. A peer learns of the loss only when it sends something after the restart,
+//! and the node's kernel resets it (RFC 9293, §3.5.1).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,15 +18,15 @@ pub struct PowerStates(BTreeMap<Node, PowerState>);
 #[derive(Default)]
 struct PowerState {
     is_on: bool,
-    /// Those since the power came back, by their peers. An older one may wait minutes for its next
-    /// retransmission, and must still be silent then.
+    /// The connections that were opened since the power came back, by peer and ports. An older
+    /// connection may wait minutes for its next retransmission, and must still be silent then.
     connections: BTreeSet<(Node, PortPair)>,
-    /// The answers to the packets of older connections.
+    /// The resets to send to the node, in response to the packets of older connections.
     resets: BTreeMap<(Node, PortPair), Vec<u8>>,
 }
 
 impl PowerStates {
-    /// Returns the resets that the node must get now.
+    /// Cuts or restores the power of a node. Returns the resets that the node must get now.
     pub fn set(&mut self, node: Node, is_on: bool) -> Vec<Vec<u8>> {
         if !is_on {
             self.0.insert(node, PowerState::default());
@@ -36,7 +36,8 @@ impl PowerStates {
         self.take_due_resets(node)
     }
 
-    /// They wait for the power, because the old process must not see one in its last moment.
+    /// Takes the resets that are due for a node. They wait until the power is back, because the old
+    /// process must not see a reset in its last moment.
     pub fn take_due_resets(&mut self, node: Node) -> Vec<Vec<u8>> {
         let state = self.0.get_mut(&node).filter(|state| state.is_on);
         let resets = state.map(|state| std::mem::take(&mut state.resets));
@@ -47,7 +48,7 @@ impl PowerStates {
         self.0.get(&node).is_some_and(|state| !state.is_on)
     }
 
-    /// Whether a real machine could have sent this packet.
+    /// Returns whether a real host could have sent this packet.
     pub fn may_send(&mut self, link: Link, packet: &[u8]) -> bool {
         let Some(state) = self.0.get_mut(&link.from) else {
             return true;
@@ -64,6 +65,8 @@ impl PowerStates {
             return true;
         }
 
+        // The connection predates the power failure. Only the node's own reset may pass, once the
+        // power is back.
         state
             .resets
             .extend(tcp.reset(packet).map(|reset| (connection, reset)));

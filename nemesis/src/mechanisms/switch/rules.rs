@@ -14,30 +14,34 @@ use crate::mechanisms::links::gate::CutCounts;
 use crate::mechanisms::packet_faults::Netem;
 use crate::vocabulary::{Cut, FaultKind, Strength};
 
+/// The active faults and the counters of one directed link.
 #[derive(Default)]
 pub struct LinkRules {
     pub cuts: CutCounts,
     pub netem: Netem,
     pub holds: LinkHolds,
-    /// The hold of each connection, while that fault lasts.
+    /// The hold of each connection, while `held-links` lasts.
     held_streams: BTreeMap<PortPair, StreamHold>,
     pub counters: Counters,
     /// The number of connections that the sender has accepted from the receiver.
     pub accepted: u64,
-    /// When TCP data last went over the open link.
+    /// The time at which TCP data last went over the open link.
     pub last_data: Option<Instant>,
-    /// The same for any data, also that of datagrams.
+    /// The time at which any data, including datagrams, last went over the open link.
     pub last_sent: Option<Instant>,
     /// For each connection stopped by a cut, the first packet that its receiver misses.
     stopped: BTreeMap<PortPair, Vec<u8>>,
+    /// The connections that a cut has reset, so that each is counted once.
     reset: BTreeSet<PortPair>,
 }
 
 pub enum PacketFate {
-    /// It passes this many times, at a later time if given.
+    /// The packet passes this many times, at a later time if one is given.
     Passes(u32, Option<Instant>),
+    /// This packet goes to the receiver instead.
     Replaced(Vec<u8>),
-    /// Its connection ends. The first packet goes to the sender, the second to the receiver.
+    /// The packet's connection is reset. The first packet here goes to the sender, and the second
+    /// to the receiver.
     Reset(Vec<u8>, Option<Vec<u8>>),
     Dropped,
 }
@@ -59,7 +63,8 @@ impl LinkRules {
         }
     }
 
-    /// Whether it affects single packets, so that segments must have their normal size.
+    /// Returns whether a fault affects single packets, so that segments must have their normal
+    /// size.
     pub fn needs_packets(&self) -> bool {
         self.netem.kinds().any(|how| how != FaultKind::Delay)
     }
@@ -82,6 +87,7 @@ impl LinkRules {
 
         let before = self.netem.affected;
         let (times, due) = self.netem.decide(packet.len(), rng);
+        // Probes do not count as evidence of a fault.
         if datagram(packet, PROBE_PORT).is_some() {
             self.netem.affected = before;
         }
@@ -141,7 +147,7 @@ impl LinkRules {
         PacketFate::Dropped
     }
 
-    /// Only passes acknowledgements.
+    /// Passes only acknowledgements, and strips the data from other packets.
     fn mute(&mut self, packet: &[u8]) -> PacketFate {
         let tcp = TcpSegment::parse(packet);
         if tcp.is_some_and(|tcp| !tcp.has_content(packet)) {
@@ -154,7 +160,7 @@ impl LinkRules {
 
     /// Counts a stopped packet, and keeps it if it must be delivered at the heal.
     pub fn stop(&mut self, packet: &[u8]) {
-        // Nodes have nothing to do with the harness's probes.
+        // The harness's probes are not traffic of the nodes, so they do not count.
         if datagram(packet, PROBE_PORT).is_some() {
             return;
         }
@@ -181,7 +187,7 @@ mod tests {
     use super::super::packet::tests::segment;
     use super::*;
 
-    /// How many of a thousand packets go on, counted twice if they go twice.
+    /// Returns how many of a thousand packets pass. A duplicated packet counts twice.
     fn passed(rules: &mut LinkRules) -> u32 {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let one = |_| match rules.decide(&mut segment(16, 5, b"abc"), &mut rng) {

@@ -1,8 +1,8 @@
 //! The library that appends the records of Antithesis's SDKs to their usual file. `nemesis/build.rs`
 //! compiles it.
 //!
-//! Source of the names and their meanings: github.com/antithesishq/antithesis_stub. Coverage is of no
-//! use here, so each answer asks the caller not to report again.
+//! Source of the names and their meanings: github.com/antithesishq/antithesis_stub. Coverage is of
+//! no use here, so each coverage hook asks the caller not to report again.
 
 #![no_std]
 
@@ -40,7 +40,8 @@ const INTERFACE_VERSION: u64 = 2;
 /// The longest time without a report that a caller can be granted: two fields of 20 bits.
 const LONGEST_LEASE: u64 = (1 << 40) - 1;
 
-/// It stays open, because the harness gives each `open` a file of its own.
+/// The descriptor of the output file. It stays open, because the harness gives each `open` a file
+/// of its own.
 static OUTPUT: AtomicI32 = AtomicI32::new(-1);
 
 static LEASE_GENERATION: u64 = 0;
@@ -69,7 +70,7 @@ fn output() -> c_int {
 
 #[unsafe(no_mangle)]
 extern "C" fn fuzz_json_data(record: *const u8, length: usize) {
-    // One call keeps the lines of several threads apart.
+    // A single `writev` keeps the lines of several threads apart.
     let parts = [Part(record, length), Part(b"\n".as_ptr(), 1)];
     let file = output();
     // SAFETY: the kernel checks the descriptor and both parts.

@@ -1,12 +1,12 @@
 //! A stand-in for `libvoidstar.so`, the library through which Antithesis's SDKs report.
 //!
-//! An SDK that finds this library writes no file, and the stub that images have drops all that it
-//! gets. So a container gets ours (`library.rs`) in its place.
+//! An SDK that finds this library writes no file, and the stub that images contain discards every
+//! record. So a container gets Tribunal's version (`library.rs`) in its place.
 
-/// The place at which the SDKs look for it.
+/// The path at which the SDKs look for the library.
 pub const PATH: &str = "/usr/lib/libvoidstar.so";
 
-/// Empty if the build could not compile it.
+/// The library; empty if the build could not compile it.
 pub static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/voidstar.so"));
 
 #[cfg(test)]

@@ -10,17 +10,18 @@ use std::os::fd::AsRawFd;
 /// The values of a file's attributes, by name.
 pub type Attributes = BTreeMap<CString, Vec<u8>>;
 
-/// Marks a folder that hides the one with its name in an image.
+/// The attribute that marks a folder as hiding the folder of the same name in an image.
 const OPAQUE: &CStr = c"user.overlay.opaque";
 
-/// The other namespaces hold access rights and labels, which the kernel sets by itself.
+/// Returns whether an attribute is tracked. Only the `user` namespace is: the others hold access
+/// rights and labels, which the kernel sets by itself.
 pub fn is_kept(name: &CStr) -> bool {
-    // Of an overlay's own notes, only this one changes what programs see.
+    // Of an overlay's own attributes, only `OPAQUE` changes what programs see.
     let is_overlay_note = name.to_bytes().starts_with(b"user.overlay.") && name != OPAQUE;
     name.to_bytes().starts_with(b"user.") && !is_overlay_note
 }
 
-/// The attributes of a file. Empty if its file system has none.
+/// Returns the attributes of a file. The result is empty if its file system has no attributes.
 #[cfg(target_os = "linux")]
 pub fn read(file: &File) -> Attributes {
     let descriptor = file.as_raw_fd();
@@ -30,7 +31,7 @@ pub fn read(file: &File) -> Attributes {
     let mut attributes = Attributes::new();
     for name in names.unwrap_or_default().split(|byte| *byte == 0) {
         let name = CString::new(name).unwrap_or_default();
-        // SAFETY: as above, and the name outlives the call.
+        // SAFETY: `read_sized` passes a buffer with its size, and the name outlives the call.
         let get = |to: *mut u8, size| unsafe {
             libc::fgetxattr(descriptor, name.as_ptr(), to.cast(), size)
         };
@@ -43,7 +44,7 @@ pub fn read(file: &File) -> Attributes {
     attributes
 }
 
-/// Calls a function that returns the size it needs if it gets no buffer.
+/// Calls `fill` twice: without a buffer to learn the size, and then with a buffer of that size.
 #[cfg(target_os = "linux")]
 fn read_sized(fill: impl Fn(*mut u8, usize) -> isize) -> Option<Vec<u8>> {
     let mut bytes = vec![0; fill(std::ptr::null_mut(), 0).try_into().ok()?];

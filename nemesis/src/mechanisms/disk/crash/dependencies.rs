@@ -25,7 +25,8 @@ use super::image::{Change, InodeId, NameChange};
 use super::recording::{Recording, Step};
 use crate::disk::calls::PAGE;
 
-/// What a crash can lose. Each model allows all disks of the earlier ones.
+/// A model of the changes that a crash can lose. Each model allows all disk states that the earlier
+/// models allow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DiskModel {
@@ -40,45 +41,49 @@ pub enum DiskModel {
 }
 
 impl DiskModel {
-    /// Whether names, sizes and attributes share one journal, which any sync commits.
+    /// Returns whether names, sizes and attributes share one journal, which any sync commits.
     fn has_journal(self) -> bool {
         self < DiskModel::Posix
     }
 
-    /// Whether a file grows only after the appended data has arrived.
+    /// Returns whether a file grows only after the appended data has arrived.
     fn writes_data_first(self) -> bool {
         self < DiskModel::Zeros
     }
 }
 
-/// A model, applied to each step of a recording.
+/// The dependencies between the steps of a recording, under one disk model.
 pub(super) struct Dependencies {
     pub model: DiskModel,
-    /// For each step, the earlier ones without which it cannot be on the disk.
+    /// For each step, the earlier steps without which it cannot be on the disk.
     needs: Vec<Vec<usize>>,
-    /// For each step, the one after which it is safe. `None` if it never is.
+    /// For each step, the step after which a crash can no longer lose it. `None` if it never
+    /// becomes safe.
     safe_after: Vec<Option<usize>>,
 }
 
-/// Changes that can only reach the disk in their order.
+/// A sequence of changes that can only reach the disk in order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Chain<'a> {
     /// The journal of a node.
     Journal(usize),
     /// One name in a folder.
     Name(InodeId, &'a OsStr),
+    /// The size of a file.
     Size(Option<InodeId>),
+    /// The extended attributes of a file.
     Attributes(Option<InodeId>),
     /// The page of a file with this number.
     Page(Option<InodeId>, u64),
 }
 
-/// The place of a step in the chains.
+/// The chains that one step depends on.
 #[derive(Default)]
 struct ChainLinks<'a> {
-    /// The step waits for the last one of these chains, and takes its place.
+    /// The chains that the step extends. It depends on the last step of each, and becomes the new
+    /// last step.
     continued: Vec<Chain<'a>>,
-    /// The step waits for the last one of these chains, but they go on without it.
+    /// The chains whose last step this step depends on, without becoming part of them.
     awaited: Vec<Chain<'a>>,
 }
 
@@ -123,7 +128,7 @@ impl ChainLinks<'_> {
     }
 }
 
-/// For each step, the earlier ones without which it cannot be on the disk.
+/// Returns, for each step, the earlier steps without which it cannot be on the disk.
 fn find_needs(recording: &Recording, model: DiskModel) -> Vec<Vec<usize>> {
     let truncations = truncations_before(recording);
     let mut last_of_chain = HashMap::new();
@@ -141,14 +146,17 @@ fn find_needs(recording: &Recording, model: DiskModel) -> Vec<Vec<usize>> {
     needs
 }
 
-/// For each step, the first sync that covers it or a step that needs it.
+/// Returns, for each step, the first sync that covers either the step itself or a step that needs
+/// it.
 fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> Vec<Option<usize>> {
     let mut safe_after = vec![None; steps.len()];
-    // Data waits under its file, so that a file without syncs does not slow down those of others.
+    // Unsynced data is grouped by file, so that a sync need not scan the steps of other files. All
+    // other changes are grouped under `None`.
     let mut unsynced = BTreeMap::<Option<InodeId>, Vec<usize>>::new();
     for (index, step) in steps.iter().enumerate() {
         let Change::Sync { bytes, began } = &step.change else {
             match step.change {
+                // A kill loses nothing, so each step is safe at once.
                 _ if model == DiskModel::Kill => safe_after[index] = Some(index),
                 Change::Page(..) | Change::Grow(_) => {
                     unsynced.entry(step.inode).or_default().push(index)
@@ -158,10 +166,12 @@ fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> V
             continue;
         };
 
+        // A sync without a file applies to all files.
         let groups = match step.inode {
             Some(_) => vec![None, step.inode],
             None => unsynced.keys().copied().collect(),
         };
+        // A sync only covers steps that came before it began.
         let is_covered =
             |earlier: &mut usize| *earlier < *began && covers(step, bytes, &steps[*earlier], model);
         let mut safe = vec![index];
@@ -174,6 +184,7 @@ fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> V
             );
         }
 
+        // The steps that a safe step needs are safe too, transitively.
         while let Some(earlier) = safe.pop() {
             if safe_after[earlier].is_none() {
                 safe_after[earlier] = Some(index);
@@ -184,7 +195,7 @@ fn find_safe_points(steps: &[Step], needs: &[Vec<usize>], model: DiskModel) -> V
     safe_after
 }
 
-/// Whether a sync of these bytes makes a step safe that came before it.
+/// Returns whether a sync of `bytes` makes the step `earlier` safe.
 fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, model: DiskModel) -> bool {
     if earlier.node != sync.node {
         return false;
@@ -200,8 +211,9 @@ fn covers(sync: &Step, bytes: &Range<u64>, earlier: &Step, model: DiskModel) -> 
     }
 }
 
-/// For each step that writes a page, the latest truncation that cut into that page or below it. The
-/// old data there is gone before the new data arrives. No page waits for a file to grow.
+/// Returns, for each step that writes a page, the latest truncation that cut into that page or
+/// below it. The old data there is gone before the new data arrives. No page waits for a file to
+/// grow.
 fn truncations_before(recording: &Recording) -> HashMap<usize, usize> {
     let mut sizes = BTreeMap::new();
     let mut cuts = HashMap::<InodeId, Vec<(usize, u64)>>::new();
@@ -239,12 +251,12 @@ impl Dependencies {
         }
     }
 
-    /// Whether a step is safe at the end of the recording.
+    /// Returns whether a step is safe at the end of the recording.
     pub fn is_safe(&self, step: usize) -> bool {
         self.safe_after[step].is_some()
     }
 
-    /// The changes of a node that are not safe before a call.
+    /// Returns the changes of the calling node that are not yet safe before a call.
     pub fn unsynced(&self, recording: &Recording, call: usize) -> BTreeSet<usize> {
         let call = &recording.calls[call];
         let end = call.steps.start;
@@ -255,8 +267,10 @@ impl Dependencies {
         unsynced.collect()
     }
 
-    /// Makes a selection of lost changes possible: keeps every change that a kept one needs.
+    /// Makes a selection of lost changes consistent, by keeping every change that a kept change
+    /// needs.
     pub fn keep_needed(&self, unsynced: &BTreeSet<usize>, lost: &mut BTreeSet<usize>) {
+        // Needs point to earlier steps, so one backward pass covers indirect needs too.
         for step in unsynced.iter().rev() {
             if !lost.contains(step) {
                 for needed in &self.needs[*step] {
@@ -266,7 +280,8 @@ impl Dependencies {
         }
     }
 
-    /// Makes a selection of lost changes possible: loses every change that needs a lost one.
+    /// Makes a selection of lost changes consistent, by losing every change that needs a lost
+    /// change.
     pub fn lose_dependents(&self, unsynced: &BTreeSet<usize>, lost: &mut BTreeSet<usize>) {
         for step in unsynced {
             if self.needs[*step].iter().any(|needed| lost.contains(needed)) {

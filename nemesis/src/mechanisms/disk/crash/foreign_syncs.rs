@@ -1,4 +1,5 @@
-//! Crash points of one service at the syncs of another.
+//! Adds crash points to one service at the syncs of another service. A *crash point* is a position
+//! in a recording at which a power loss is simulated.
 //!
 //! A service that never syncs has no crash point before the end. But another service may rely on its
 //! changes for only a moment:
@@ -9,7 +10,7 @@
 //!                          ^ if the queue loses power here, job 7 is nowhere
 //! ```
 //!
-//! Such a point is an empty call of the node that loses power, as the end of a phase is.
+//! Such a point is recorded as an empty call of the node that loses power, like the end of a phase.
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -22,6 +23,7 @@ impl Recording {
     ///
     /// Later calls move to other positions.
     pub fn add_points_at_foreign_syncs(&mut self, services: &[impl PartialEq]) {
+        // Take out the calls after the start, and push them back with the new points in between.
         let later = self.calls.split_off(self.start_calls.unwrap_or(0));
         let phase_ends = take(&mut self.phase_ends);
         let mut unsynced_nodes = BTreeSet::new();
@@ -38,6 +40,7 @@ impl Recording {
                 unsynced_nodes.insert(call.node);
             }
 
+            // Move each end of a phase to the new position of its call.
             if phase_ends.contains(&place) {
                 self.phase_ends.insert(self.calls.len());
             }
@@ -56,7 +59,7 @@ impl Recording {
         });
     }
 
-    /// The position of the call that a crash at this position prevents. That is another position
+    /// Returns the position of the call that a crash at `place` prevents. This differs from `place`
     /// only for the crash points of [`Recording::add_points_at_foreign_syncs`].
     pub fn next_real_call(&self, mut place: usize) -> usize {
         while self.foreign_syncs.contains(&place) {

@@ -1,4 +1,5 @@
-//! The data folders of all nodes in memory, and the smallest changes to them.
+//! An in-memory copy of the data folders of all nodes, and the smallest changes that can be applied
+//! to it. Recordings use these images to build the disks that a crash can leave.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsString};
@@ -27,27 +28,30 @@ pub type Owner = (u32, u32);
 #[derive(Clone, Debug)]
 pub struct Page {
     pub bytes: Arc<[u8]>,
-    /// Only a comparison of disks needs it. Copies of the page share the work.
+    /// The hash of `bytes`. It is computed lazily, because only a comparison of disks needs it, and
+    /// copies of the page share it.
     hash: Arc<OnceLock<u64>>,
 }
 
 /// A change that reaches the disk completely or not at all.
 #[derive(Debug)]
 pub enum Change {
-    /// These bytes within one page were written, with this result.
+    /// A write within one page: the written range of the file, and the whole page after the write.
     Page(Range<u64>, Page),
-    /// A write made the file this long.
+    /// A write extended the file to this size.
     Grow(u64),
     /// A call set the file's size.
     Resize(u64),
-    /// The new meaning of names in folders. A rename has two.
+    /// Names in folders were added, removed or pointed at other files. A rename changes two names.
     Names(Vec<NameChange>),
     /// The new value of an extended attribute, or its removal.
     Attribute(CString, Option<Vec<u8>>),
-    /// A sync of these bytes, which began after this many steps.
+    /// A sync of `bytes`. `began` is the number of steps that had been recorded when the sync
+    /// began.
     Sync { bytes: Range<u64>, began: usize },
 }
 
+/// A change to one entry of a folder.
 #[derive(Debug)]
 pub struct NameChange {
     pub folder: InodeId,
@@ -56,15 +60,17 @@ pub struct NameChange {
     pub meaning: Option<InodeId>,
 }
 
+/// A file, folder, symbolic link or whiteout. A whiteout is an overlay's marker for a deleted name.
 #[derive(Clone, Debug, Default)]
 pub struct Inode {
     /// The type and the permissions.
     pub mode: u32,
     pub owner: Option<Owner>,
     pub size: u64,
-    /// Missing pages hold zeros.
+    /// The content by page number. Missing pages hold zeros.
     pub pages: BTreeMap<u64, Page>,
     pub entries: BTreeMap<OsString, InodeId>,
+    /// The target, if this is a symbolic link.
     pub target: Option<PathBuf>,
     pub attributes: Attributes,
 }
@@ -75,9 +81,9 @@ pub struct DiskImage {
     pub(super) inodes: InodeTable,
     /// The data folder of each node.
     pub(super) roots: Vec<InodeId>,
-    /// Whether files are added without their pages, which then stay only in the real files.
+    /// True if files are imported without their pages, which then stay only in the real files.
     pub(super) is_outline: bool,
-    /// The imported files that had several names.
+    /// The imported files that had several hard links, so that each is imported only once.
     linked: BTreeMap<FileId, InodeId>,
 }
 
@@ -95,7 +101,7 @@ impl InodeTable {
         self.next_id - 1
     }
 
-    /// Copies those that were added only to the other table. Returns whether one of them has data.
+    /// Copies the inodes that were added only to `other`. Returns whether any of them has data.
     pub fn copy_new(&mut self, other: &InodeTable) -> bool {
         let mut has_data = false;
         for (_, inode) in other.by_id.range(self.next_id..) {
@@ -142,7 +148,8 @@ impl Inode {
         self.pages.get(&number).map_or(&EMPTY, |page| &page.bytes)
     }
 
-    /// The page at `offset` after a write of these bytes, which must fit into it.
+    /// Returns the page at `offset` as it would be after a write of `bytes`, which must fit into
+    /// that page.
     pub fn overwritten(&self, offset: u64, bytes: &[u8]) -> Vec<u8> {
         let mut page = self.page(offset / PAGE).to_vec();
         page[(offset % PAGE) as usize..][..bytes.len()].copy_from_slice(bytes);
@@ -158,21 +165,24 @@ impl Inode {
         self.write_metadata(&file)
     }
 
-    /// The permissions come last, because they may forbid a change of attributes.
+    /// Writes the attributes and then the permissions, which may forbid a change of attributes.
     fn write_metadata(&self, file: &File) -> io::Result<()> {
         attributes::write(file, &self.attributes)?;
         file.set_permissions(Permissions::from_mode(self.mode & 0o7777))
     }
 
     pub fn is_folder(&self) -> bool {
+        // The file type bits (`S_IFMT`) say `S_IFDIR`.
         self.mode & 0o170_000 == 0o040_000
     }
 
     fn is_whiteout(&self) -> bool {
+        // A whiteout is a character device (`S_IFCHR`).
         self.mode & 0o170_000 == 0o020_000
     }
 
-    /// Only root can give a file away, and only the nodes of root can have another owner.
+    /// Sets the owner if it differs, and ignores failures. Only root can give a file away, and only
+    /// nodes that root runs can have another owner.
     fn write_owner(&self, path: &Path) {
         let present = fs::symlink_metadata(path).map(|about| (about.uid(), about.gid()));
         if let Some((user, group)) = self.owner.filter(|owner| present.ok() != Some(*owner)) {
@@ -180,7 +190,8 @@ impl Inode {
         }
     }
 
-    /// Identifies what a program can see, which excludes data behind the end.
+    /// Returns a hash of the content that a program can see, which excludes data past the end of
+    /// the file.
     fn fingerprint(&self) -> u64 {
         let last = self.size / PAGE;
         let tail = &self.page(last)[..(self.size % PAGE) as usize];
@@ -194,24 +205,26 @@ impl Inode {
     }
 }
 
-/// Whether an overlay has marked this name as deleted, by a device with the number 0.
+/// Returns whether an overlay has marked this name as deleted, by a device with the number 0.
 pub(crate) fn is_whiteout_at(path: &Path) -> bool {
     let about = fs::symlink_metadata(path);
     about.is_ok_and(|about| about.file_type().is_char_device() && about.rdev() == 0)
 }
 
-/// Sockets and pipes hold no data.
+/// Returns whether the file at `path` belongs in an image. Sockets and pipes do not, because they
+/// hold no data.
 pub(super) fn is_kept_at(path: &Path) -> bool {
     let kind = fs::symlink_metadata(path).map(|about| about.file_type());
     kind.is_ok_and(|it| it.is_file() || it.is_dir() || it.is_symlink()) || is_whiteout_at(path)
 }
 
-/// The pages of a file that have these numbers and hold more than zeros. Holes cost no time.
+/// Reads the pages with these numbers, and leaves out pages of zeros. Holes cost no time.
 pub fn read_pages(file: &File, numbers: Range<u64>) -> io::Result<BTreeMap<u64, Vec<u8>>> {
     let mut pages = BTreeMap::new();
     let mut next = numbers.start;
     while next < numbers.end {
         let number = match lseek(file, (next * PAGE) as i64, Whence::SeekData) {
+            // There is no more data after this offset.
             Err(Errno::ENXIO) => break,
             offset => offset? as u64 / PAGE,
         };
@@ -237,7 +250,8 @@ impl DiskImage {
         Ok(image)
     }
 
-    /// Adds a file, or a folder with its content, without a name.
+    /// Imports a file, or a folder with its content, and returns its id. Does not enter it in any
+    /// folder.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<InodeId> {
         let about = fs::symlink_metadata(path)?;
         let known = self.linked.get(&FileId::of(&about));
@@ -286,8 +300,8 @@ impl DiskImage {
         self.create(self.list(folders), BTreeMap::new())
     }
 
-    /// Creates these paths, each folder before its content. `written` has the files that exist under
-    /// some name already.
+    /// Creates `paths` on the real disk. Each folder must come before its content. `written` holds
+    /// the files that already exist under some name.
     pub(super) fn create(
         &self,
         paths: Vec<(PathBuf, InodeId)>,
@@ -295,7 +309,8 @@ impl DiskImage {
     ) -> io::Result<()> {
         for (path, id) in paths {
             let inode = &self.inodes[id];
-            // A file with several names is written under the first one.
+            // A file with several names is written under the first name, and linked under the
+            // others.
             let first = written.entry(id).or_insert(path.clone());
             if let Some(target) = &inode.target {
                 symlink(target, &path)?;
@@ -314,7 +329,7 @@ impl DiskImage {
         Ok(())
     }
 
-    /// The paths in these data folders that do not belong to root, with their owners.
+    /// Returns the paths in these data folders that do not belong to root, with their owners.
     pub fn owners(&self, folders: &[PathBuf]) -> BTreeMap<PathBuf, Owner> {
         let paths = self.list(folders).into_iter();
         let owners = paths.filter_map(|(path, id)| Some((path, self.inodes[id].owner?)));
@@ -330,14 +345,14 @@ impl DiskImage {
         }
     }
 
-    /// Every path in these data folders, with a fingerprint of its content.
+    /// Returns every path in these data folders, with a fingerprint of its content.
     pub fn fingerprints(&self, folders: &[PathBuf]) -> BTreeMap<PathBuf, u64> {
         let paths = self.list(folders).into_iter();
         let fingerprints = paths.map(|(path, id)| (path, self.inodes[id].fingerprint()));
         fingerprints.collect()
     }
 
-    /// Every path, each folder before its content.
+    /// Returns every path with its inode, each folder before its content.
     pub(super) fn list(&self, folders: &[PathBuf]) -> Vec<(PathBuf, InodeId)> {
         let mut all: Vec<_> = folders.iter().cloned().zip(self.roots.clone()).collect();
         let mut next = 0;
@@ -358,7 +373,8 @@ impl DiskImage {
             Change::Page(range, page) => drop(inode.pages.insert(range.start / PAGE, page.clone())),
             Change::Grow(size) => inode.size = *size,
             Change::Resize(size) => {
-                // The rest of the last page holds zeros if the file grows again.
+                // Zero the rest of the last page, so that it reads as zeros if the file grows
+                // again.
                 let last = inode.overwritten(*size, &EMPTY[(size % PAGE) as usize..]);
                 inode.size = *size;
                 inode.pages.split_off(&(size / PAGE));

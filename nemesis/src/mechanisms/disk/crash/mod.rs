@@ -1,11 +1,12 @@
-//! The disks that a crash can leave, from a recording of every change to the nodes' data folders.
+//! Records every change to the nodes' data folders, and computes the disks that a crash can leave.
 //!
 //! ```text
 //!   calls ── CallRecorder ──> Recording ── CrashPlan ──> CrashState ──> DiskImage ──> folders
 //! ```
 //!
-//! `crashes` tries many such disks. A power loss in a run draws one, from a recording that keeps only
-//! what is not safe yet: an *account* (`recording/account.rs`).
+//! The command `crashes` tries many such disks. A power loss in a run picks one at random, from an
+//! *account* (`recording/account.rs`): a recording that keeps only the changes that are not safe
+//! yet.
 //!
 //! Both use the same rules, so there is one model of the disk. `docs/reference/disks-and-containers.md`
 //! gives the reasons for them.

@@ -1,9 +1,9 @@
 //! The order in which the disks that a crash can leave are tried.
 //!
-//! The time rarely suffices for all disks, so the plan takes turns: each crash point gets one disk,
-//! then each gets another. A point first loses all its unsynced changes, then singles out one change
-//! at a time, and ends with all combinations. After unsynced writes to the pages `a`, `b` and `c` of
-//! one file, it loses:
+//! There is rarely time for all disks, so the plan goes in rounds: each crash point gets one disk,
+//! then each gets another. A point first loses all its unsynced changes, then singles out one
+//! change at a time, and ends with all combinations. After unsynced writes to the pages `a`, `b`
+//! and `c` of one file, it loses:
 //!
 //! ```text
 //!   a b c    everything
@@ -25,32 +25,34 @@ use super::recording::{Recording, Step};
 use crate::disk::calls::PAGE;
 use crate::rng::{FaultRng, stream};
 
-/// All combinations are tried for up to this many unsynced changes, which makes 1,024 disks.
+/// The maximum number of unsynced changes for which all combinations are tried. That makes 1,024
+/// disks.
 const EXHAUSTIVE_MAX: usize = 10;
 
 /// A crash, and the changes that it loses.
 #[derive(Clone, Debug)]
 pub struct CrashState {
-    /// The position of the call that does not happen any more. Its node loses the changes.
+    /// The position of the call that the crash prevents. The node that makes this call loses the
+    /// changes.
     pub call: usize,
-    /// The first model that allows this disk.
+    /// The strongest model that allows this disk.
     pub model: DiskModel,
     /// The changes that are not safe yet.
     pub unsynced: BTreeSet<usize>,
-    /// Those that are not on the disk.
+    /// The unsynced changes that are not on the disk.
     pub lost: BTreeSet<usize>,
-    /// A write of which one half is on the disk: the first if it is among the lost ones, and else
-    /// the second.
+    /// A torn write, of which only one half is on the disk: the first half if the write is in
+    /// `lost`, and otherwise the second.
     pub torn: Option<usize>,
 }
 
 impl CrashState {
-    /// Whether the disk has only the second half of a write.
+    /// Returns whether the disk has only the second half of a write.
     pub fn has_torn_start(&self) -> bool {
         self.torn.is_some_and(|step| !self.lost.contains(&step))
     }
 
-    /// A crash before this call that loses nothing.
+    /// Returns a crash before `call` that loses nothing.
     pub fn with_nothing_lost(call: usize) -> CrashState {
         CrashState {
             call,
@@ -62,14 +64,15 @@ impl CrashState {
     }
 }
 
-/// Yields one disk for each crash point, then another one for each, and so on.
+/// An iterator over crashes. Yields one disk for each crash point, then another for each, and so
+/// on.
 pub struct CrashPlan<'a> {
     /// The number of crash points.
     pub points: usize,
-    /// Whether the disks so far had few enough unsynced changes to try all combinations.
+    /// True if every crash point so far had few enough unsynced changes to try all combinations.
     pub is_exhaustive: bool,
     recording: &'a Recording,
-    /// The models up to the weakest one, in their order.
+    /// The disk models, from the strongest to the weakest that is asked for.
     models: Vec<Dependencies>,
     queue: VecDeque<PointProgress>,
     /// Hashes of the crashes so far.
@@ -83,7 +86,7 @@ struct PointProgress {
     call: usize,
     /// A position in `CrashPlan::models`.
     model: usize,
-    /// The number of selections that it has had.
+    /// The number of selections that have been tried at this point.
     selections: usize,
 }
 
@@ -91,7 +94,7 @@ struct PointProgress {
 #[derive(Clone, Copy)]
 enum Selection {
     All,
-    /// Those that a variation chooses for this step.
+    /// The changes that a variation chooses for this step.
     SingledOut(usize, Variation),
     /// One bit for each unsynced change.
     Combination(usize),
@@ -106,7 +109,8 @@ enum Variation {
     WholeFileLost,
     FirstHalfKept,
     SecondHalfKept,
-    /// Ignores the change. It reaches other combinations where there are too many to try all.
+    /// Ignores the change, and loses changes at random. This reaches further combinations where
+    /// there are too many to try all.
     Random,
 }
 
@@ -121,8 +125,9 @@ const VARIATIONS: [Variation; 7] = [
 ];
 
 impl Selection {
-    /// The selection with this number, if there are so many.
+    /// Returns the selection with this number, or `None` if all selections have been tried.
     fn nth(number: usize, steps: &[Step], unsynced: &BTreeSet<usize>) -> Option<Selection> {
+        // The order is: everything, then each variation of each change, then all combinations.
         let Some(number) = number.checked_sub(1) else {
             return Some(Selection::All);
         };
@@ -140,6 +145,7 @@ impl Selection {
         Some(Selection::Combination(mask))
     }
 
+    /// Returns the changes that this selection loses, before the rules of a model apply.
     fn lost(
         self,
         steps: &[Step],
@@ -164,7 +170,7 @@ impl Selection {
         lost.map(|(_, step)| step).collect()
     }
 
-    /// Like [`Selection::lost`], as far as a model allows.
+    /// Like [`Selection::lost`], but adjusted to a disk that the model allows.
     fn lost_under(
         self,
         rules: &Dependencies,
@@ -173,7 +179,7 @@ impl Selection {
         rng: &mut FaultRng,
     ) -> BTreeSet<usize> {
         let mut lost = self.lost(steps, unsynced, rng);
-        // Otherwise the one kept change would be lost with those that it needs.
+        // Keep the changes that the one kept change needs. Otherwise it would be lost with them.
         if matches!(self, Selection::SingledOut(_, Variation::OnlyKept)) {
             rules.keep_needed(unsynced, &mut lost);
         }
@@ -181,7 +187,7 @@ impl Selection {
         lost
     }
 
-    /// The write that it tears, under a model that allows that.
+    /// Returns the write that this selection tears, under a model that allows torn writes.
     fn torn(self, steps: &[Step]) -> Option<usize> {
         match self {
             Selection::SingledOut(step, Variation::FirstHalfKept | Variation::SecondHalfKept)
@@ -194,8 +200,8 @@ impl Selection {
     }
 }
 
-/// Draws one of the losses that a [`CrashPlan`] tries. The loss of everything finds most bugs, so it
-/// gets half of the draws, and those that would lose nothing.
+/// Chooses at random one of the losses that a [`CrashPlan`] tries. Losing everything finds most
+/// bugs, so it is chosen half of the time, and whenever the choice would lose nothing.
 pub(super) fn draw_loss(
     rules: &Dependencies,
     steps: &[Step],
@@ -211,17 +217,19 @@ pub(super) fn draw_loss(
     lost
 }
 
-/// The calls before which a crash is tried, the unusual ones first.
+/// Returns the calls before which a crash is tried, the unusual ones first.
 fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) -> Vec<usize> {
     let points = calls.filter(|&place| {
         let call = &recording.calls[place];
         let is_at_sync = recording.calls[recording.next_real_call(place)].is_sync;
+        // A kill is tried before every call, and a power loss only before a sync or at the end of a
+        // phase.
         let is_wanted = weakest == DiskModel::Kill || is_at_sync || recording.is_phase_end(place);
         is_wanted && call.time.is_some()
     });
     let mut points: Vec<_> = points.collect();
 
-    // Most points look alike. The others come first, because the time may not suffice for all.
+    // Most points look alike. Put the rare shapes first, because there may not be time for all.
     let mut alike = HashMap::<usize, usize>::new();
     for &call in &points {
         *alike.entry(shape_of(recording, call)).or_default() += 1;
@@ -230,14 +238,15 @@ fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) 
     points
 }
 
-/// Crash points look alike if the calls before them have the same number of steps.
+/// Returns the shape of a crash point, which is the number of steps in the call before it. Points
+/// with the same shape look alike.
 fn shape_of(recording: &Recording, call: usize) -> usize {
     recording.calls[call.saturating_sub(1)].steps.len()
 }
 
-/// The unsynced changes in the order in which they are singled out: new sizes, then first pages, and
-/// then the others, each from the latest one back. Sizes and headers say where everything else is,
-/// and often come before many other pages.
+/// Returns the unsynced changes in the order in which they are singled out: new sizes, then first
+/// pages, and then the others, each from the latest backwards. Sizes and headers say where
+/// everything else is, and often come before many other pages.
 fn singled_out(steps: &[Step], unsynced: &BTreeSet<usize>) -> Vec<usize> {
     let mut order = Vec::from_iter(unsynced.iter().rev().copied());
     order.sort_by_key(|step| match &steps[*step].change {
@@ -255,7 +264,7 @@ impl CrashPlan<'_> {
         CrashPlan::within(calls, recording, weakest, seed)
     }
 
-    /// The same for the time before the cluster served.
+    /// Like `new`, for the calls before the cluster began to serve.
     pub fn of_start(recording: &Recording, weakest: DiskModel, seed: u64) -> CrashPlan<'_> {
         let calls = 0..recording.start_calls.unwrap_or(0);
         CrashPlan::within(calls, recording, weakest, seed)
@@ -276,7 +285,8 @@ impl CrashPlan<'_> {
             }
         }
 
-        // The weakest model comes first. A kill gets no turn next to others, which include its disk.
+        // The weakest model comes first. `Kill` only gets a turn if it is the only model, because
+        // the others include its disk.
         let strongest = if weakest == Kill { 0 } else { 1 };
         let mut queue = VecDeque::new();
         for model in (strongest..models.len()).rev() {
@@ -319,7 +329,7 @@ impl CrashPlan<'_> {
         self
     }
 
-    /// The next disk of a point that has not been tried yet, under this model or another.
+    /// Returns the next disk of a point, skipping disks that were already tried under any model.
     fn next_disk(&mut self, point: &mut PointProgress) -> Option<CrashState> {
         let steps = &self.recording.steps;
         let rules = &self.models[point.model];
@@ -349,7 +359,7 @@ impl CrashPlan<'_> {
         }
     }
 
-    /// Whether a model allows a disk without a torn write.
+    /// Returns whether a model allows the disk of `crash`. Always false for a torn write.
     fn is_allowed(&self, rules: &Dependencies, crash: &CrashState) -> bool {
         let unsynced = rules.unsynced(self.recording, crash.call);
         let mut lost = crash.lost.clone();
@@ -364,12 +374,14 @@ impl Iterator for CrashPlan<'_> {
     fn next(&mut self) -> Option<CrashState> {
         loop {
             let mut point = self.queue.pop_front()?;
+            // A point without further disks leaves the queue.
             let Some(mut crash) = self.next_disk(&mut point) else {
                 continue;
             };
             self.queue.push_back(point);
 
-            // A stronger model may allow the same disk, and a store is judged by that one.
+            // A stronger model may allow the same disk. Report the strongest, because a store is
+            // checked against that model.
             let mut models = self.models.iter();
             if let Some(rules) = models.find(|rules| self.is_allowed(rules, &crash)) {
                 crash.model = rules.model;
@@ -380,13 +392,14 @@ impl Iterator for CrashPlan<'_> {
 }
 
 impl Recording {
-    /// The data folders after a crash. The other nodes lose nothing.
+    /// Returns the data folders after a crash. The other nodes lose nothing.
     pub fn disk_after(&self, crash: &CrashState) -> DiskImage {
         let mut image = self.first.clone();
         let steps = &self.steps[..self.calls[crash.call].steps.start];
         for (index, step) in steps.iter().enumerate() {
             let Some(id) = step.inode else { continue };
             match &step.change {
+                // Lay the surviving half of a torn write over the earlier content of the page.
                 Change::Page(written, page) if crash.torn == Some(index) => {
                     let kept = kept_half(written, crash);
                     let bytes = &page.bytes[(kept.start % PAGE) as usize..];
@@ -401,7 +414,7 @@ impl Recording {
         image
     }
 
-    /// The same crash, but each size that has arrived has its appended data. Nothing else changes, and
+    /// Returns the same crash, except that each size that has arrived also has its appended data.
     /// [`DiskModel::Ext4`] allows the result unless the crash needs [`DiskModel::Posix`].
     pub fn without_zeros(&self, crash: &CrashState) -> CrashState {
         if crash.model != DiskModel::Zeros {
@@ -427,7 +440,7 @@ impl Recording {
     }
 }
 
-/// The half of its torn write that a crash leaves on the disk.
+/// Returns the half of the torn write that a crash leaves on the disk.
 fn kept_half(written: &Range<u64>, crash: &CrashState) -> Range<u64> {
     let middle = written.start.midpoint(written.end);
     if crash.has_torn_start() {

@@ -15,8 +15,8 @@ use super::image::DiskImage;
 use super::recording::{REFUSED, Recording, RecordingStage};
 use crate::disk::calls::{OpenFile, READS_MAX};
 
-/// The time between two comparisons of the real files with the recording. All of them together
-/// wait two seconds for a busy machine.
+/// The time between two comparisons of the real files with the recording. All attempts together
+/// give a busy host two seconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Records the changes to the data folders of all nodes.
@@ -43,7 +43,8 @@ impl CallRecorder {
         Ok(recorder)
     }
 
-    /// Keeps an account of one data folder, from the first call of its node.
+    /// Creates a recorder that keeps an account of one data folder, from the first call of its
+    /// node. An account holds only the changes that are not safe yet.
     pub(crate) fn for_account(folder: PathBuf) -> CallRecorder {
         CallRecorder {
             recording: Mutex::new(Recording::new_account(folder)),
@@ -90,7 +91,7 @@ impl CallRecorder {
         Ok(())
     }
 
-    /// A sentence for the user, if a call was refused since the recording began or ended.
+    /// Returns a note for the user, if a call was refused since the recording began or ended.
     pub fn refusal(&self) -> Option<&'static str> {
         let recording = self.lock();
         recording
@@ -114,7 +115,7 @@ impl CallRecorder {
         }
     }
 
-    /// Notes that the cluster serves.
+    /// Marks the end of the start: from here on, the cluster serves clients.
     pub fn end_start(&self) {
         let mut recording = self.lock();
         recording.start_calls = Some(recording.calls.len());
@@ -123,8 +124,8 @@ impl CallRecorder {
         }
     }
 
-    /// Adds a crash point for each node. Returns the number of calls, or a file that is not as they
-    /// would leave it. Nodes wait meanwhile.
+    /// Adds a crash point for each node. Returns the number of calls, or the path of a file that
+    /// differs from the recording. Nodes wait in the meantime.
     pub fn end_phase(&self) -> io::Result<Result<usize, PathBuf>> {
         let mut recording = self.lock();
         for node in 0..recording.folders.len() {
@@ -176,7 +177,7 @@ fn find_lasting_difference(recording: &mut Recording) -> io::Result<Option<PathB
     difference
 }
 
-/// Returns a path that is not as the recorded calls would leave it.
+/// Returns a path whose real content differs from the result of the recorded calls.
 fn find_difference(recording: &Recording) -> io::Result<Option<PathBuf>> {
     let folders = &recording.folders;
     let expected = recording.latest.fingerprints(folders);

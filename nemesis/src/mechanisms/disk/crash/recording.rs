@@ -1,7 +1,7 @@
 //! Records the calls of all nodes in one order, and splits each into its smallest changes.
 //!
-//! A *call* is what a node does, and a *step* is a change that reaches the disk completely or not
-//! at all. A crash happens between two calls, and loses steps. For a new file `log`:
+//! A *call* is a system call of a node, and a *step* is a change that reaches the disk completely
+//! or not at all. A crash happens between two calls, and loses steps. For a new file `log`:
 //!
 //! ```text
 //!   call                           steps
@@ -34,7 +34,7 @@ use crate::disk::calls::{FileId, OpenFile, PAGE};
 pub(crate) const REFUSED: &str =
     "Tribunal refused io_uring or Linux AIO with ENOSYS, because it cannot record their writes";
 
-/// A node that makes no call for this long may be answering a client.
+/// The time without calls after which a node may have responded to a client.
 const QUIET_MIN: Duration = Duration::from_millis(1);
 
 /// The changes to the data folders of all nodes.
@@ -44,30 +44,33 @@ pub struct Recording {
     pub folders: Vec<PathBuf>,
     /// The calls in their order, and the ends of phases: see [`Recording::is_phase_end`].
     pub calls: Vec<RecordedCall>,
-    /// The number of calls before the cluster served.
+    /// The number of calls before the cluster began to serve.
     pub start_calls: Option<usize>,
-    /// Limits of the recording, for the user: each sentence with the first file that it concerns.
+    /// Notes for the user about the limits of the recording, each with the first file that it
+    /// concerns.
     pub notes: BTreeMap<&'static str, Option<PathBuf>>,
-    /// The call that met a file whose content had arrived without recorded calls.
+    /// The first call that found a file whose content had arrived without recorded calls.
     pub unexplained_call: Option<String>,
-    /// The file that `unexplained_call` met.
+    /// The file that `unexplained_call` found.
     pub(super) unexplained_file: Option<PathBuf>,
     pub(super) stage: RecordingStage,
-    /// The positions in `calls` that stand for the end of a phase.
+    /// The positions in `calls` that mark the end of a phase.
     pub(super) phase_ends: BTreeSet<usize>,
-    /// The positions in `calls` that stand for the moment before a sync of another node.
+    /// The positions in `calls` that mark a crash point before a sync of another node.
     pub(super) foreign_syncs: BTreeSet<usize>,
-    /// The files that a call on names has met: an open file may have lost its name since.
+    /// The recorded files by their identity on the real disk. This finds an open file that has
+    /// since lost its name.
     pub(super) met: BTreeMap<FileId, InodeId>,
     pub(super) steps: Vec<Step>,
     /// The folders before the first call, and later files as they were created.
     pub(super) first: DiskImage,
     /// The folders after all steps so far.
     pub(super) latest: DiskImage,
+    /// The files that can change without a call that shows the data, such as mapped files.
     pub(super) watched: BTreeMap<InodeId, WatchedFile>,
-    /// Set if it keeps only what is not safe yet.
+    /// The state of an account, if this recording keeps only the changes that are not safe yet.
     pub(super) account: Option<Account>,
-    /// The number of recordings that its recorder has ended before.
+    /// The number of earlier recordings of the same recorder.
     pub(crate) generation: u64,
 }
 
@@ -76,10 +79,12 @@ pub(super) enum RecordingStage {
     /// Calls only pass through, as they do between two recordings.
     #[default]
     Idle,
-    /// The nodes are starting. No client waits for an answer, so calls need no delay.
+    /// The nodes are starting. No client waits for a response, so calls need no delay.
     Starting,
+    /// The cluster serves clients. Syncs are delayed, so that early responses can reach the
+    /// clients.
     Serving,
-    /// The node of an account runs at its own pace.
+    /// The recording is an account, so calls are recorded without delay.
     Following,
 }
 
@@ -88,14 +93,14 @@ pub(super) enum RecordingStage {
 pub struct RecordedCall {
     /// The position of the node.
     pub node: usize,
-    /// The call in words. The end of a phase has none.
+    /// A description of the call. Empty for the end of a phase.
     pub text: String,
-    /// Its changes.
+    /// The positions of the call's steps in the recording.
     pub steps: Range<usize>,
-    /// The earlier calls hold all changes before the first moment, and none after the second.
-    /// `None` if the moment of the call is unknown.
+    /// The time of the call. The earlier calls hold all changes made before the start of this
+    /// range, and none made after its end. `None` if the time is unknown.
     pub time: Option<Range<Instant>>,
-    /// Whether it is a sync.
+    /// True if the call is a sync.
     pub is_sync: bool,
 }
 
@@ -103,14 +108,14 @@ pub struct RecordedCall {
 #[derive(Debug)]
 pub(super) struct Step {
     pub node: usize,
-    /// For a sync, `None` means all files.
+    /// The file that the step changes. For a sync, `None` means all files.
     pub inode: Option<InodeId>,
     pub change: Change,
 }
 
 impl Recording {
-    /// Returns whether this position in `calls` stands for the end of the workload or of a node. It
-    /// changes nothing, but a crash can happen before it.
+    /// Returns whether this position in `calls` marks the end of the workload or of a node. Such an
+    /// entry changes nothing, but a crash can happen before it.
     pub fn is_phase_end(&self, call: usize) -> bool {
         self.phase_ends.contains(&call)
     }
@@ -123,12 +128,13 @@ impl Recording {
         self.stage == RecordingStage::Serving
     }
 
-    /// The name of a path within the data folder of a node.
+    /// Returns a path relative to the data folder of a node, or `None` if it is outside that
+    /// folder.
     pub(crate) fn name_of<'a>(&self, node: usize, path: &'a Path) -> Option<&'a Path> {
         path.strip_prefix(self.folders.get(node)?).ok()
     }
 
-    /// The recorded file or folder that a path names now.
+    /// Returns the recorded file or folder that a path names now.
     pub(crate) fn find(&self, node: usize, path: &Path) -> Option<InodeId> {
         let relative = self.name_of(node, path)?;
         let mut id = *self.latest.roots.get(node)?;
@@ -138,7 +144,8 @@ impl Recording {
         Some(id)
     }
 
-    /// The recorded file behind a descriptor. Adds a file of the data folder that has no name yet.
+    /// Returns the recorded file behind a descriptor. Adds the file if it is in the data folder and
+    /// has no name yet.
     pub(crate) fn find_open(&mut self, node: usize, file: OpenFile) -> Option<InodeId> {
         if self.is_idle() {
             return None;
@@ -157,8 +164,10 @@ impl Recording {
             return Some(*id);
         }
 
-        // `O_TMPFILE` shows no file when it is opened, so the file's first use does.
+        // A file opened with `O_TMPFILE` cannot be seen in the call that opens it, so add it on its
+        // first use.
         self.name_of(node, &path)?;
+        // Such a file is still empty, and has no links.
         if !about.is_file() || about.nlink() > 0 || about.len() > 0 {
             return None;
         }
@@ -167,10 +176,12 @@ impl Recording {
         Some(id)
     }
 
-    /// The recorded file behind a mapping, which shows only an inode and the file's first name.
+    /// Returns the recorded file behind a mapping, which shows only an inode and the file's first
+    /// name.
     pub(crate) fn find_mapped(&self, node: usize, path: &Path, inode: u64) -> Option<InodeId> {
         self.name_of(node, path)?;
-        // The mapping keeps the inode in use, so no later file can have the same one.
+        // The mapping keeps the inode in use, so the newest file with this inode is the mapped
+        // file.
         let same_inode = self
             .met
             .iter()
@@ -179,7 +190,7 @@ impl Recording {
         self.find(node, path).or(newest.map(|(_, id)| *id))
     }
 
-    /// Notes if a call meets a file in the data folder that no recorded call has created.
+    /// Notes if a call touches a file in the data folder that no recorded call has created.
     pub(crate) fn check_is_known(&mut self, node: usize, path: &Path, call: &str) {
         let is_unknown = self.name_of(node, path).is_some() && self.find(node, path).is_none();
         if is_unknown && path.is_file() {
@@ -187,7 +198,8 @@ impl Recording {
         }
     }
 
-    /// Files of the start are exempt: they count as synced.
+    /// Notes the first file whose content no recorded call explains. Files that appear during the
+    /// start are exempt, because they count as synced.
     fn note_unexplained(&mut self, path: &Path, call: String) {
         if (self.is_serving() || self.is_account()) && self.unexplained_file.is_none() {
             self.unexplained_file = Some(path.to_owned());
@@ -208,7 +220,8 @@ impl Recording {
         Some(id)
     }
 
-    /// Whether the next write may follow an answer, which then needs time to reach its client.
+    /// Returns whether the node may have just sent a response, which needs time to reach its client
+    /// before the next write.
     pub(crate) fn may_have_answered(&self) -> bool {
         if !self.is_serving() {
             return false;
@@ -273,8 +286,9 @@ impl Recording {
 
     /// Records a write that the node is about to make.
     pub(crate) fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
-        // Otherwise the next comparison could come before the write, and take it back. A write
-        // at the end is awaited instead, because it must not happen twice.
+        // Write to a watched file here too. Otherwise the next comparison could come before the
+        // node's write, and undo it in the recording. An append is awaited instead, because it must
+        // not happen twice.
         let is_inside = offset + bytes.len() as u64 <= self.size(id);
         if let Some(watched) = self.watched.get(&id)
             && is_inside
@@ -303,6 +317,8 @@ impl Recording {
         let inode = &self.latest.inodes[id];
         let page = inode.overwritten(offset, bytes);
 
+        // A write that changes nothing is no step, unless it rewrites a page that a failed sync has
+        // dropped.
         if was_dropped || page != inode.page(offset / PAGE) {
             self.add_step(Some(id), Change::Page(offset..end, Page::new(&page)));
         }
@@ -329,7 +345,8 @@ impl Recording {
         self.add_step(Some(id), Change::Attribute(name, value));
     }
 
-    /// The number of changes so far, which a sync of these files will cover if it begins now.
+    /// Records pending changes of watched files. Returns the number of steps so far, which a sync
+    /// of `files` will cover if it begins now.
     pub(crate) fn begin_sync(&mut self, files: impl IntoIterator<Item = Option<InodeId>>) -> usize {
         for file in files {
             match file {
@@ -359,8 +376,8 @@ impl Recording {
         self.first.inodes[id].owner = owner;
     }
 
-    /// Changes of permissions and owners are not recorded. So a file gets those that it has now at
-    /// this path, and its owner loses no permission.
+    /// Copies the current permissions and owner of `path` into the first image, because changes to
+    /// them are not recorded. The owner keeps every permission that it had.
     pub(super) fn copy_permissions(&mut self, id: InodeId, path: &Path) {
         let inode = &mut self.first.inodes[id];
         if let Ok(about) = fs::symlink_metadata(path) {
@@ -369,7 +386,8 @@ impl Recording {
         }
     }
 
-    /// Adds what has appeared at this path, without a name. During the start, it counts as synced.
+    /// Imports the file or folder that has appeared at `path`, without giving it a name. During the
+    /// start, it counts as synced.
     pub(crate) fn import(&mut self, path: &Path) -> Option<InodeId> {
         let id = self.latest.import(path);
         if self.first.inodes.copy_new(&self.latest.inodes) {
@@ -379,7 +397,7 @@ impl Recording {
         id.ok()
     }
 
-    /// Gives paths a new meaning, all at once.
+    /// Records one step that points each path at a file, or removes the path if the file is `None`.
     pub(crate) fn set_names(&mut self, node: usize, paths: &[(&Path, Option<InodeId>)]) {
         let changes = paths.iter().filter_map(|(path, meaning)| {
             Some(NameChange {

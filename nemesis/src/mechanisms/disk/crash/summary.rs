@@ -12,13 +12,13 @@ use super::recording::{RecordedCall, Recording};
 /// The writes to one file that were not safe at a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UnsyncedFile {
-    /// Its name in the data folder, with no change lost.
+    /// The name of the file in the data folder, as it would be if no change were lost.
     pub name: String,
     /// The number of writes.
     pub writes: u64,
-    /// The number of those that were lost, completely or partly.
+    /// The number of those writes that were lost, completely or partly.
     pub lost: u64,
-    /// Whether the node had ever synced the file before.
+    /// True if the node had ever synced the file before.
     pub was_synced: bool,
 }
 
@@ -29,7 +29,8 @@ impl Recording {
         steps.any(|step| matches!(step.change, Change::Page(..)))
     }
 
-    /// The files with unsynced writes, those with the most lost ones first. Deleted files are left out.
+    /// Returns the files with unsynced writes, ordered by the number of lost writes, highest first.
+    /// Deleted files are left out.
     pub fn unsynced_files(&self, crash: &CrashState) -> Vec<UnsyncedFile> {
         let mut files = BTreeMap::<InodeId, UnsyncedFile>::new();
         for call in &self.calls[..crash.call] {
@@ -44,6 +45,7 @@ impl Recording {
             }
         }
 
+        // Take the names from a disk that has lost nothing. Deleted files get no name.
         let intact = self.disk_after(&CrashState::with_nothing_lost(crash.call));
         for (path, id) in intact.list(&vec![PathBuf::new(); self.folders.len()]) {
             if let Some(file) = files.get_mut(&id) {

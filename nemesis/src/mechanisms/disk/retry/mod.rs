@@ -12,13 +12,13 @@ use std::io;
 use std::path::Path;
 use std::process::Command;
 
-/// Empty if the build could not compile it.
+/// The library; empty if the build could not compile it.
 static LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/retry.so"));
 
 /// Saves the library in a folder, and lets a command and all its children load it.
 pub(crate) fn preload(command: &mut Command, folder: &Path) -> io::Result<()> {
     let path = std::path::absolute(folder.join("retry.so"))?;
-    // Both characters separate the libraries in `LD_PRELOAD`.
+    // Spaces and colons both separate the libraries in `LD_PRELOAD`, so such a path cannot be used.
     if LIBRARY.is_empty() || path.to_string_lossy().contains([' ', ':']) {
         return Ok(());
     }
@@ -34,7 +34,7 @@ pub(crate) fn preload(command: &mut Command, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Adds an item to a variable that holds a list with colons.
+/// Appends an item to an environment variable that holds a colon-separated list.
 fn append_to_variable(command: &mut Command, name: &str, item: OsString) {
     let before = match command.get_envs().find(|(given, _)| *given == name) {
         Some((_, value)) => value.map(OsString::from),

@@ -35,8 +35,8 @@ const SYS_STATX: c_long = 332;
 #[cfg(not(target_arch = "x86_64"))]
 const SYS_STATX: c_long = 291;
 
-/// Whether a path or descriptor is a pipe, a socket or a terminal. A signal may interrupt calls on
-/// those, and programs rely on that.
+/// Returns whether a path or descriptor is a pipe, a socket or a terminal. A signal may interrupt
+/// calls on those, and programs rely on that.
 fn is_stream(folder: usize, path: usize) -> bool {
     const STATX_TYPE: usize = 1;
     // `struct statx` has 256 bytes, and its mode is at byte 28.
@@ -46,6 +46,7 @@ fn is_stream(folder: usize, path: usize) -> bool {
     let mut about = Statx([0; 128]);
     // SAFETY: the kernel checks the path, and the buffer has the size that it expects.
     unsafe { syscall(SYS_STATX, folder, path, AT_EMPTY_PATH, STATX_TYPE, &raw mut about) };
+    // The file types `S_IFIFO`, `S_IFCHR` and `S_IFSOCK`.
     matches!(about.0[14] & 0o170_000, 0o010_000 | 0o020_000 | 0o140_000)
 }
 
@@ -53,7 +54,8 @@ fn is_open_stream(descriptor: usize) -> bool {
     is_stream(descriptor, c"".as_ptr() as usize)
 }
 
-/// The function of the C library with this name, which ends in a zero byte.
+/// Returns the C library's function with this name, and caches it in `known`. `name` must end in a
+/// zero byte.
 fn find_real(known: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
     if known.load(Relaxed).is_null() {
         // SAFETY: the name is a C string.
@@ -62,7 +64,8 @@ fn find_real(known: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
     known.load(Relaxed)
 }
 
-/// Calls a function until no signal interrupts it, unless the call may really wait for a signal.
+/// Repeats a function while it fails with `EINTR`, unless `can_wait` says that a signal may really
+/// interrupt this call.
 unsafe fn repeat(real: *mut c_void, arguments: Arguments, can_wait: fn(Arguments) -> bool) -> isize {
     let [a, b, c, d, e, f] = arguments;
     // SAFETY: the program has called this function with these arguments.
@@ -76,6 +79,7 @@ unsafe fn repeat(real: *mut c_void, arguments: Arguments, can_wait: fn(Arguments
                 return result;
             }
             if can_wait(arguments) {
+                // `can_wait` makes a system call, which may have changed `errno`.
                 *errno = EINTR;
                 return result;
             }

@@ -1,5 +1,5 @@
-//! Sorts system calls into the kinds that a fault can affect or wait for. Only `recorded` knows what
-//! they do to a disk.
+//! Sorts system calls into the kinds that a fault can affect or wait for. Their effect on a disk is
+//! handled in `recorded`.
 
 use std::path::Path;
 
@@ -13,8 +13,10 @@ use crate::disk::mappings::read_maps;
 use crate::vocabulary::FileAction;
 
 impl SystemCall {
-    /// `None` if the call changes no name, like an open of a file that exists.
+    /// Returns the name that the call creates, renames or deletes. Returns `None` if it changes no
+    /// name, like an open of a file that exists.
     pub(super) fn decode_name_change(self) -> Option<NameChange> {
+        // The number is the position of the argument with the folder of the affected name.
         let (action, folder_argument) = match self.number {
             libc::SYS_openat | libc::SYS_openat2 if self.open_flags()? & libc::O_CREAT != 0 => {
                 (FileAction::Create, 0)
@@ -36,16 +38,18 @@ impl SystemCall {
         is_change.then_some(NameChange { action, path })
     }
 
-    /// Whether the call sets up an io_uring that its program can do without. libuv, and so Node.js, opens
-    /// one for every event loop, and uses plain calls if that fails. Other programs may need theirs.
+    /// Returns whether the call sets up an io_uring that its program can do without. libuv, and so
+    /// Node.js, opens a ring for every event loop, and uses plain calls if that fails. Other
+    /// programs may need their rings.
     pub(super) fn opens_optional_ring(self) -> bool {
         self.number == libc::SYS_io_uring_setup
             && read_maps(self.process).iter().any(|it| has_libuv(&it.path))
     }
 
-    /// The number of bytes in all parts of a `writev`.
+    /// Returns the number of bytes in all parts of a `writev`.
     fn vector_length(self) -> Option<u64> {
         let [_, address, count, ..] = self.arguments;
+        // Each `iovec` has 16 bytes: an address, and then a length.
         let parts = read_memory(self.process, address, 16 * count.min(PARTS_MAX))?;
         let mut lengths = parts.chunks(16).filter_map(|part| part.last_chunk());
         lengths.try_fold(0_u64, |sum, length| {
@@ -53,7 +57,7 @@ impl SystemCall {
         })
     }
 
-    /// The meaning of the call for faults on a node with this data folder.
+    /// Classifies the call for the faults on a node with this data folder.
     pub(super) fn decode(self, data: &Path) -> FileCall {
         if let Some(scope) = self.sync_scope() {
             return self.decode_sync(scope, data);
@@ -77,7 +81,7 @@ impl SystemCall {
         }
     }
 
-    /// `None` if the call is no write.
+    /// Decodes a write. Returns `None` for any other call.
     fn decode_write(self) -> Option<WriteCall> {
         let arguments = self.arguments;
         let mut write = WriteCall {
@@ -94,7 +98,7 @@ impl SystemCall {
                 write.length = arguments[2];
             }
             libc::SYS_writev | libc::SYS_pwritev | libc::SYS_pwritev2 => {
-                // The offset -1 stands for the position of the descriptor.
+                // The offset -1 means the current position of the descriptor.
                 if self.number != libc::SYS_writev && arguments[3] as i64 >= 0 {
                     write.at = Some(arguments[3]);
                 }
@@ -106,7 +110,8 @@ impl SystemCall {
                 write.at = Some(arguments[2]);
                 write.length = arguments[3];
             }
-            // Its other modes, such as punching a hole, count as writes that need no room.
+            // The other modes of `fallocate`, such as punching a hole, count as writes that need no
+            // space.
             libc::SYS_fallocate => write.at = Some(0),
             _ => return None,
         }
@@ -114,7 +119,8 @@ impl SystemCall {
     }
 }
 
-/// libuv is a library of its own, or part of Node.js or of Python's uvloop.
+/// Returns whether a mapped file contains libuv, which is a library of its own, or part of Node.js
+/// or of Python's uvloop.
 fn has_libuv(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     let stem = name.split('.').next().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! The way of each intercepted call: faults decide on it, and the recorder gets what they let pass.
+//! Routes each intercepted call. Faults decide on the call first, and the recorder gets the calls
+//! that they let pass.
 
 use std::collections::BTreeMap;
 use std::thread::{self, Scope};
@@ -12,16 +13,19 @@ use super::{NotifyFd, SeccompServer};
 use crate::disk::calls::FileCall;
 use crate::disk::{CallPhase, CallReply, FaultyDisk};
 
+/// Serves the intercepted calls of one node.
 struct Dispatcher<'a> {
     listener: NotifyFd,
     disk: &'a FaultyDisk,
-    /// The calls that the harness has performed, and whose thread has missed the reply. Before Linux
-    /// 5.19, a signal ends the wait, and the thread repeats its call. It must not happen twice.
+    /// The replies that did not reach their threads, for calls that the harness has performed.
+    /// Before Linux 5.19, a signal ends the wait, and the thread repeats its call, which must not
+    /// take effect twice.
     missed_replies: Mutex<BTreeMap<u32, (SystemCall, CallReply)>>,
 }
 
 impl SeccompServer {
-    /// Answers until no process is left that could ask, or returns at once if none ever could.
+    /// Replies to calls until no process with the filter is left. Returns at once if the child
+    /// never sent a listener.
     pub fn serve(self, disk: &FaultyDisk) {
         let Ok(listener) = self.listener() else {
             return;
@@ -40,7 +44,7 @@ impl SeccompServer {
 }
 
 impl Dispatcher<'_> {
-    /// A call that must wait gets a thread of its own.
+    /// Handles one notice. A call that must wait gets a thread of its own.
     fn take<'s>(&'s self, notice: seccomp_notif, threads: &'s Scope<'s, '_>) {
         let (call, disk) = (SystemCall::of(&notice), self.disk);
         if let Some(reply) = self.take_missed_reply(call) {
@@ -49,6 +53,7 @@ impl Dispatcher<'_> {
         if [libc::SYS_io_uring_setup, libc::SYS_io_setup].contains(&call.number) {
             return self.reply(&notice, disk.answer_async_setup(call.opens_optional_ring()));
         }
+        // Skip the decoding if no fault or count needs it.
         if !disk.is_choosing_calls() {
             return self.finish(notice, CallReply::Continue, threads);
         }
@@ -66,7 +71,7 @@ impl Dispatcher<'_> {
         }
     }
 
-    /// Records what the faults have decided, and answers the call.
+    /// Records the call as the faults have decided it, and sends the reply.
     fn finish<'s>(
         &'s self,
         notice: seccomp_notif,
@@ -86,6 +91,7 @@ impl Dispatcher<'_> {
             (CallReply::Continue, None) => current.record().unwrap_or(decision),
             (CallReply::Continue, Some(scope)) => {
                 let reply = current.reply_to_sync(&scope, recorder);
+                // A delayed sync waits in its own thread, so that other calls can go on.
                 if let Some(slow) = current.record_sync(scope) {
                     threads.spawn(move || {
                         slow.finish_later(recorder, recorded.node);
@@ -99,6 +105,7 @@ impl Dispatcher<'_> {
                 current.record_failed_sync(&scope);
                 decision
             }
+            // The power fails at this call, so a write may be torn.
             (CallReply::Hang, None) => {
                 current.record_torn_write();
                 decision
@@ -117,7 +124,8 @@ impl Dispatcher<'_> {
         }
     }
 
-    /// The signal's handler may write to a pipe before the call is repeated.
+    /// Returns the missed reply if `call` repeats a call that was already performed. Ignores writes
+    /// to pipes and sockets, which the signal's handler may make before the call is repeated.
     fn take_missed_reply(&self, call: SystemCall) -> Option<CallReply> {
         let mut missed = self.missed_replies.lock();
         if !missed.contains_key(&call.process) || call.writes_to_socket_or_pipe() {

@@ -22,20 +22,22 @@ const OWN_ARCH: u32 = 0xc000_00b7;
 
 pub(super) const SYNCS_AT_ONCE: c_int = libc::RWF_DSYNC | libc::RWF_SYNC;
 
-/// A system call, and its uses that matter.
+/// A system call, and the uses of it that are intercepted.
 #[derive(Clone, Copy)]
 pub(super) struct WatchedCall(pub c_long, pub Uses);
 
+/// A condition on the arguments of a watched call.
 #[derive(Clone, Copy)]
 pub(super) enum Uses {
     All,
-    /// The argument at this place has one of these bits. Later entries for the call do not apply.
+    /// The argument at this position has one of these bits. Later entries for the call do not
+    /// apply.
     WithBits(u32, c_int),
-    /// The argument at this place has this value.
+    /// The argument at this position has this value.
     WithValue(u32, u32),
 }
 
-/// Calls that sync, and those after which a process could sync without a call.
+/// The calls that sync, and the calls after which a process could sync without a call.
 pub(super) const SYNCS: &[WatchedCall] = &[
     WatchedCall(libc::SYS_fsync, Uses::All),
     WatchedCall(libc::SYS_fdatasync, Uses::All),

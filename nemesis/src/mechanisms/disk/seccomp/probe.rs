@@ -1,4 +1,4 @@
-//! Checks that this machine lets the harness intercept calls.
+//! Checks that this host lets the harness intercept calls.
 
 use std::io;
 use std::os::unix::process::CommandExt;
@@ -13,11 +13,12 @@ use super::SeccompFilter;
 use super::filter::SYNCS;
 use crate::disk::CallReply;
 
-/// Longer than any sync of a folder takes, and than the kernel needs to tell of an end.
+/// The time limit of the probe. It is longer than any sync of a folder takes, and than the kernel
+/// needs to report an exit.
 const PROBE_MAX: Duration = Duration::from_secs(10);
 
-/// Tries what faults need: that a sync can fail, that it can go on, and that the end of a node is
-/// noticed. Linux does the last two since 5.5 and 5.8.
+/// Tests the features that faults need: that a sync can fail, that it can continue, and that the
+/// end of a node is noticed. Linux has the last two since 5.5 and 5.8.
 pub(crate) fn probe() -> io::Result<()> {
     probe_reply(CallReply::Fail(libc::EIO))?;
     probe_reply(CallReply::Continue)
@@ -44,7 +45,7 @@ fn probe_reply(reply: CallReply) -> io::Result<()> {
     });
 
     let child = sync.spawn()?;
-    // Closes the descriptor that the other thread waits for.
+    // Close this process's end of the socket, which the other thread waits on.
     drop(sync);
     let status = wait_or_kill(child)?;
 
@@ -67,7 +68,7 @@ fn wait_or_kill(mut child: Child) -> io::Result<ExitStatus> {
     while child.try_wait()?.is_none() && began.elapsed() <= PROBE_MAX {
         thread::sleep(Duration::from_millis(1));
     }
-    // This does nothing if it has ended.
+    // This does nothing if the child has ended.
     child.kill()?;
     child.wait()
 }

@@ -1,8 +1,8 @@
 //! Translates system calls for a [`CallRecorder`].
 //!
-//! A notice comes before its call, and nothing reports the result. So the harness performs writes
-//! and calls on names itself, and passes the kernel's answer on. It assumes that the other calls
-//! succeed, and compares the files with the recording before it builds a disk.
+//! A seccomp notice comes before its call, and nothing reports the result. So the harness performs
+//! writes and calls on names itself, and passes the kernel's result on. It assumes that the other
+//! calls succeed, and compares the files with the recording before it builds a disk.
 
 mod attributes;
 mod caller;
@@ -32,14 +32,14 @@ use crate::disk::calls::{OpenFile, read_memory};
 use crate::disk::crash::{CallRecorder, InodeId, Recording, is_whiteout_at};
 use crate::disk::{CallReply, SYNC_TIME};
 
-/// The reply to a call that the harness has performed, or that nobody needs: a sync.
+/// The reply to a call that the harness has performed, or to a sync that need not really happen.
 const DONE: CallReply = CallReply::Return(0);
 
 const NO_SYNC: &str = "sync_file_range does not count as a sync, as its manual page warns";
 
 const WAITS: c_int = SYNC_FILE_RANGE_WAIT_AFTER as c_int;
 
-/// The calls that matter besides writes, syncs, and those on names and attributes.
+/// The calls to record in addition to writes, syncs, and calls on names and attributes.
 const RECORDED: &[WatchedCall] = &[
     WatchedCall(SYS_ftruncate, Uses::All),
     WatchedCall(SYS_truncate, Uses::All),
@@ -51,7 +51,8 @@ const RECORDED: &[WatchedCall] = &[
 
 const SYNCED_MAPPING: i32 = MAP_SHARED_VALIDATE | MAP_SYNC;
 
-/// A call of a node. Other calls wait for the recording until this is dropped.
+/// An intercepted call that is being recorded. It locks the recording, so other calls wait until it
+/// is dropped.
 pub(super) struct NodeCall<'a> {
     call: SystemCall,
     node: usize,
@@ -59,13 +60,13 @@ pub(super) struct NodeCall<'a> {
     growing: Option<GrowingFile>,
 }
 
-/// The calls that only a recorder needs.
+/// Returns the calls that only a recorder needs.
 pub(super) fn further_calls() -> Vec<WatchedCall> {
     let on_attributes = attributes::CALLS.map(|number| WatchedCall(number, Uses::All));
     [RECORDED, &on_attributes].concat()
 }
 
-/// The reply to a call that the harness has performed with this result.
+/// Returns the reply to a call that the harness has performed with this result.
 fn reply_with(result: nix::Result<c_long>) -> CallReply {
     match result {
         Ok(value) => CallReply::Return(value),
@@ -88,7 +89,7 @@ impl NodeCall<'_> {
         }
     }
 
-    /// Does the work for which the caller need not wait.
+    /// Finishes the work that can wait until the caller has its reply.
     pub fn end(mut self) {
         if let Some(file) = &self.growing {
             file.await_size();
@@ -96,7 +97,7 @@ impl NodeCall<'_> {
         self.recording.limit_memory();
     }
 
-    /// The path as the report shows it.
+    /// Returns the path as the report shows it.
     fn name(&self, path: &Path) -> String {
         match self.recording.name_of(self.node, path).unwrap_or(path) {
             name if name == Path::new("") => "the data folder".to_owned(),
@@ -104,7 +105,7 @@ impl NodeCall<'_> {
         }
     }
 
-    /// The file of the descriptor in the first argument, if it is a recorded one.
+    /// Returns the file of the descriptor in the first argument, if that file is recorded.
     fn find_open(&mut self) -> Option<InodeId> {
         self.recording.find_open(self.node, self.call.file(0))
     }
@@ -113,7 +114,8 @@ impl NodeCall<'_> {
         self.recording.begin_call(self.node, text);
     }
 
-    /// Records any call but a sync. Without a reply, the call continues.
+    /// Records any call but a sync. Returns a reply, or `None` if the call should continue to the
+    /// kernel.
     pub fn record(&mut self) -> Option<CallReply> {
         let call = self.call;
         let file = call.file(0);
@@ -138,6 +140,7 @@ impl NodeCall<'_> {
             SYS_ftruncate => self.resize_open(call.arguments[1])?,
             SYS_fallocate if call.arguments[1] as i32 & !FALLOC_FL_KEEP_SIZE == 0 => {
                 let end = call.arguments[2].checked_add(call.arguments[3])?;
+                // Only mode 0 extends the file. `FALLOC_FL_KEEP_SIZE` just reserves space.
                 if call.arguments[1] == 0 && end > file.metadata()?.len() {
                     self.resize_open(end)?;
                 }
@@ -148,13 +151,14 @@ impl NodeCall<'_> {
             }
             SYS_sendfile | SYS_copy_file_range | SYS_splice => self.copy()?,
             SYS_sync_file_range => drop(self.recording.notes.insert(NO_SYNC, file.path())),
+            // A read-only mapping changes nothing.
             SYS_mmap if call.arguments[2] as i32 & PROT_WRITE == 0 => {}
-            // Only persistent memory supports this flag (`man 2 mmap`). InnoDB tries it for its log,
-            // which would be compared with the recording ever after.
+            // Only persistent memory supports this flag (`man 2 mmap`). InnoDB tries it for its
+            // log, which would then be compared with the recording until the end.
             SYS_mmap if call.arguments[3] as i32 & SYNCED_MAPPING == SYNCED_MAPPING => {
                 return Some(CallReply::Fail(EOPNOTSUPP));
             }
-            // The data of all other calls is not in the memory of the process.
+            // The remaining calls do not show their data, so watch the file for changes.
             _ => drop(self.watch_target()?),
         }
         None
@@ -176,7 +180,7 @@ impl NodeCall<'_> {
     fn resize_open(&mut self, size: u64) -> Option<()> {
         let file = self.call.file(0);
         let id = self.find_open()?;
-        // The kernel refuses both.
+        // The kernel refuses a read-only descriptor and a negative size.
         let (flags, _) = file.flags_and_position()?;
         if flags & O_ACCMODE != O_RDONLY && size as i64 >= 0 {
             self.recording.save_from(id, &file.proc_link(), size);
@@ -190,6 +194,7 @@ impl NodeCall<'_> {
         self.recording.resize(id, size);
     }
 
+    /// Records an open that creates or truncates a file.
     fn open(&mut self) -> Option<()> {
         let flags = self.call.open_flags()?;
         let mode = self.call.open_mode()?;
@@ -199,6 +204,7 @@ impl NodeCall<'_> {
         self.recording.adopt_copies(self.node, &path);
 
         let is_deleted = is_whiteout_at(&path);
+        // The call creates a file only if the name is free and its folder exists.
         let is_free = is_deleted || !path.exists() && path.parent().is_some_and(Path::exists);
         match self
             .recording
@@ -212,6 +218,7 @@ impl NodeCall<'_> {
                 self.recording.set_owner(id, self.call.owner());
                 self.recording.set_names(self.node, &[(&path, Some(id))]);
             }
+            // With `O_EXCL`, opening an existing file fails and truncates nothing.
             Some(id) if flags & (O_TRUNC | O_EXCL) == O_TRUNC && self.recording.size(id) > 0 => {
                 self.recording.save_from(id, &path, 0);
                 self.begin(format!("truncate {name}"));
@@ -224,7 +231,7 @@ impl NodeCall<'_> {
 }
 
 impl SystemCall {
-    /// The process to which the calling thread belongs.
+    /// Returns the process to which the calling thread belongs.
     fn whole_process(self) -> Option<u32> {
         proc_field(self.process, "status", "Tgid:")?.parse().ok()
     }

@@ -1,4 +1,5 @@
-//! What Linux syncs for each of the calls that sync, and which of them it refuses.
+//! Works out which files Linux syncs for an intercepted sync call, and which of these calls it
+//! refuses.
 
 use std::fs::{self, File};
 use std::ops::Range;
@@ -27,7 +28,7 @@ pub(super) enum SyncScope {
 
 /// The part of a mapped file that a call syncs.
 pub(super) struct MappedRange {
-    /// The name under which the file was opened. It may be gone.
+    /// The name under which the file was opened. The name may no longer exist.
     pub path: PathBuf,
     pub inode: u64,
     pub bytes: Range<u64>,
@@ -35,7 +36,7 @@ pub(super) struct MappedRange {
 }
 
 impl SystemCall {
-    /// `None` if the call is no sync.
+    /// Returns the files that the call syncs, or `None` if the call is not a sync.
     pub(super) fn sync_scope(self) -> Option<SyncScope> {
         let file = self.file(0);
         Some(match self.number {
@@ -51,11 +52,13 @@ impl SystemCall {
         })
     }
 
-    /// The ranges that an `msync` syncs. `None` if it fails with EINVAL (`man 2 msync`).
+    /// Returns the ranges that an `msync` syncs, or `None` if it fails with EINVAL (`man 2 msync`).
     fn msync_ranges(self) -> Option<Vec<MappedRange>> {
         let [from, length, flags, ..] = self.arguments;
         let page_size = sysconf(SysconfVar::PAGE_SIZE).ok().flatten();
         let page_size = page_size.map_or(PAGE, |size| size as u64);
+        // The address must be page-aligned, and the flags must be `MS_SYNC`, optionally with
+        // `MS_INVALIDATE`.
         if !from.is_multiple_of(page_size) || flags as i32 & !libc::MS_INVALIDATE != libc::MS_SYNC {
             return None;
         }
@@ -67,7 +70,8 @@ impl SystemCall {
     }
 }
 
-/// False for a closed descriptor, and for one with `O_PATH`: both give EBADF (`man 2 open`).
+/// Returns false for a closed descriptor, and for a descriptor with `O_PATH`: both give EBADF
+/// (`man 2 open`).
 fn is_opened(file: OpenFile) -> bool {
     let state = file.flags_and_position();
     state.is_some_and(|(flags, _)| flags & libc::O_PATH == 0)
@@ -78,7 +82,7 @@ fn can_sync(file: OpenFile) -> bool {
     about.is_some_and(|about| about.is_file() || about.is_dir()) && is_opened(file)
 }
 
-/// The part of a mapped file that an `msync` of these addresses writes back.
+/// Returns the part of a mapped file that an `msync` of these addresses writes back.
 fn synced_part(mapping: FileMapping, addresses: Range<u64>) -> Option<MappedRange> {
     let Range { start, end } = mapping.addresses;
     let overlap = addresses.start.max(start)..addresses.end.min(end);
@@ -110,7 +114,7 @@ pub(super) fn is_on_file_system_of(file: OpenFile, folder: &Path) -> bool {
     };
     match (file_system_of(file), file_system_of(folder)) {
         (Some(of_file), Some(of_folder)) => of_file == of_folder,
-        // In doubt, the store is not accused.
+        // If in doubt, count the sync, so that the store is not blamed wrongly.
         _ => true,
     }
 }
@@ -124,12 +128,13 @@ pub(super) fn mapped_file(process: u32, ranges: &[MappedRange]) -> Option<OpenFi
     OpenFile::all_of(process).find(|file| file.path().as_ref() == Some(&first.path))
 }
 
-/// The device of the file system that holds a file. `stat` cannot tell: it gives each subvolume of
-/// btrfs, and each layer of an overlay, a device of its own.
+/// Returns the device of the file system that holds a file. `stat` cannot be used, because it gives
+/// each subvolume of btrfs, and each layer of an overlay, a device of its own.
 fn file_system_of(file: OpenFile) -> Option<String> {
     let mount = proc_field(file.process, &format!("fdinfo/{}", file.number), "mnt_id:")?;
     let mounts = fs::read_to_string(format!("/proc/{}/mountinfo", file.process)).ok()?;
     let mut lines = mounts.lines();
+    // A line of `mountinfo` has the mount id in its first field, and the device in its third.
     let line = lines.find(|line| line.split(' ').next() == Some(&mount))?;
     line.split(' ').nth(2).map(str::to_owned)
 }

@@ -12,10 +12,11 @@ use nix::libc::{self, c_long};
 use crate::disk::calls::{OpenFile, read_memory};
 use crate::disk::container::ContainerView;
 
-/// Linux refuses a write with more parts (`IOV_MAX`).
+/// The maximum number of parts in a write (`IOV_MAX`). Linux refuses more.
 pub(super) const PARTS_MAX: u64 = 1024;
 
-/// The `at` forms of the calls on names, with the arguments that are a folder and a path in it.
+/// The `at` forms of the calls on names. Each entry has a verb, and the positions of the call's
+/// folder arguments, each of which is followed by a path.
 pub(super) const ON_NAMES: [(c_long, &str, &[usize]); 6] = [
     (libc::SYS_renameat, "rename", &[0, 2]),
     (libc::SYS_renameat2, "rename", &[0, 2]),
@@ -50,7 +51,7 @@ pub(super) const LEGACY: &[(c_long, ToModern)] = &[
 #[cfg(not(target_arch = "x86_64"))]
 pub(super) const LEGACY: &[(c_long, ToModern)] = &[];
 
-/// A call of a process. An older call appears in its `at` form.
+/// An intercepted call of a process. An older call, such as `rename`, appears in its `at` form.
 #[derive(Clone, Copy)]
 pub(super) struct SystemCall {
     pub process: u32,
@@ -77,7 +78,7 @@ impl SystemCall {
         OpenFile { process, number }
     }
 
-    /// The file that the call changes.
+    /// Returns the file that the call changes.
     pub fn target(self) -> OpenFile {
         match self.number {
             // The first descriptor of these two calls is the source.
@@ -87,8 +88,10 @@ impl SystemCall {
         }
     }
 
-    /// Most intercepted calls of a server are of this kind, and concern no disk.
+    /// Returns whether the call writes to a socket or a pipe. Most intercepted calls of a server
+    /// do, and they concern no disk.
     pub fn writes_to_socket_or_pipe(self) -> bool {
+        // `/proc` shows these as `socket:[…]` or `pipe:[…]`, which are not absolute paths.
         [libc::SYS_write, libc::SYS_writev].contains(&self.number)
             && fs::read_link(self.file(0).proc_link()).is_ok_and(|name| name.is_relative())
     }
@@ -101,7 +104,8 @@ impl SystemCall {
         self.open_option(1).map(|mode| mode as u32)
     }
 
-    /// An option of an open. `openat2` has them in a structure, in the order of `openat`.
+    /// Returns an option of an open call: 0 for the flags, 1 for the mode. `openat2` has them in a
+    /// structure, in the order of `openat`.
     fn open_option(self, place: usize) -> Option<u64> {
         match self.number {
             libc::SYS_openat2 => self.read_word(self.arguments[2] + 8 * place as u64),
@@ -109,7 +113,8 @@ impl SystemCall {
         }
     }
 
-    /// The path in an argument, which begins in the folder with this descriptor.
+    /// Returns the path in an argument. A relative path starts at the folder with the descriptor
+    /// `folder`.
     pub fn path_in(self, folder: u64, argument: usize) -> PathBuf {
         match self.in_container(folder, argument) {
             Some((view, path)) => view.outside(&view.resolve(&path)),
@@ -117,7 +122,8 @@ impl SystemCall {
         }
     }
 
-    /// The path in the argument after a folder. A link at its end is not followed.
+    /// Returns the resolved path in the argument after position `folder`. A symbolic link at its
+    /// end is not followed.
     pub fn resolved_path(self, folder: usize) -> Option<PathBuf> {
         if let Some((view, path)) = self.resolved_in_container(folder) {
             return Some(view.outside(&path));
@@ -126,7 +132,7 @@ impl SystemCall {
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
     }
 
-    /// The same, and a link at its end is followed if it leads to a file.
+    /// Like `resolved_path`, but follows a symbolic link at the end if it leads to a file.
     pub fn followed_path(self, folder: usize) -> Option<PathBuf> {
         if let Some((view, path)) = self.in_container(self.arguments[folder], folder + 1) {
             return Some(view.outside(&view.resolve(&path)));
@@ -135,15 +141,16 @@ impl SystemCall {
         Some(path.canonicalize().unwrap_or(path))
     }
 
-    /// Like [`SystemCall::resolved_path`], as the container of the process has it.
+    /// Like [`SystemCall::resolved_path`], but returns the path as the container of the process
+    /// sees it.
     pub fn resolved_in_container(self, folder: usize) -> Option<(ContainerView, PathBuf)> {
         let (view, path) = self.in_container(self.arguments[folder], folder + 1)?;
         let resolved = view.resolve(path.parent()?).join(path.file_name()?);
         Some((view, resolved))
     }
 
-    /// The container of the process, and the whole path of an argument there. `None` also for a path
-    /// that names a descriptor.
+    /// Returns the container of the process, and the absolute path of an argument inside it.
+    /// Returns `None` outside a container, and for a path that names a descriptor.
     pub fn in_container(self, folder: u64, argument: usize) -> Option<(ContainerView, PathBuf)> {
         let view = ContainerView::of(self.process)?;
         let path = self.read_path(argument);
@@ -158,6 +165,7 @@ impl SystemCall {
         Some((view, folder.join(path)))
     }
 
+    /// Returns the path in an argument, joined to its folder in `/proc`, with no link resolved.
     fn written_path(self, folder: u64, argument: usize) -> PathBuf {
         let path = self.folder_link(folder).join(self.read_path(argument));
         self.own_link(&path).unwrap_or(path)
@@ -166,11 +174,13 @@ impl SystemCall {
     fn folder_link(self, folder: u64) -> PathBuf {
         match (self.process, folder as i32) {
             (process, number @ 0..) => OpenFile { process, number }.proc_link(),
+            // A negative descriptor, such as `AT_FDCWD`, means the working directory.
             (process, _) => PathBuf::from(format!("/proc/{process}/cwd")),
         }
     }
 
-    /// For the harness, these links would lead to its own process.
+    /// Rewrites a path under `/proc/self`, `/proc/thread-self` or `/dev/fd` for the calling
+    /// process. In the harness, these links would lead to the harness itself.
     fn own_link(self, path: &Path) -> Option<PathBuf> {
         let process = PathBuf::from(format!("/proc/{}", self.process));
         for own in ["/proc/self", "/proc/thread-self"] {
@@ -196,9 +206,9 @@ impl SystemCall {
     }
 }
 
-/// The line of a file in `/proc/PID` that begins with this name, without the name.
+/// Returns the rest of the line that begins with `name`, in a file of `/proc/PID`.
 pub(super) fn proc_field(process: u32, file: &str, name: &str) -> Option<String> {
-    // Such a file has no size, and would be read in many small pieces.
+    // Reserve space first. Such a file reports no size, and would be read in many small pieces.
     let mut text = String::with_capacity(4096);
     let mut file = File::open(format!("/proc/{process}/{file}")).ok()?;
     file.read_to_string(&mut text).ok()?;

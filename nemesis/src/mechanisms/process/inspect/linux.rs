@@ -1,9 +1,9 @@
 //! Finds the processes of a node in `/proc`.
 //!
 //! A node consists of all descendants of its command, whatever their group or session: PostgreSQL
-//! gives each of its processes a separate one. The node's first process adopts orphans (`sandbox`),
-//! so parents lead to it while it lives. Processes with the node's mark in their environment, or in
-//! its own network namespace, belong to it too.
+//! gives each of its processes a separate session. The node's first process adopts orphans
+//! (`sandbox`), so every chain of parents leads to it while it lives. Processes with the node's
+//! mark in their environment, or in the node's own network namespace, belong to the node too.
 //!
 //! Process ids are reused. So a process is identified by its id and start time, and signalled
 //! through a pidfd.
@@ -28,10 +28,11 @@ use super::ThreadCounts;
 use crate::mechanisms::disk::container::is_contained;
 use crate::mechanisms::process::mark::VARIABLE;
 
+/// The processes of one node.
 #[derive(Debug)]
 pub(in crate::process) struct ProcessTree {
     first: u32,
-    /// When the first process started. Older ones do not belong to the node.
+    /// The start time of the first process. Older processes do not belong to the node.
     since: u64,
     namespace: Option<u64>,
     mark: Vec<u8>,
@@ -42,12 +43,13 @@ pub(in crate::process) struct ProcessTree {
 struct TreeState {
     /// All processes ever found, by id and start time.
     members: BTreeSet<(u32, u64)>,
-    /// Whether the first process was reaped, so that its id may be reused.
+    /// True if the first process was reaped, so that its id may be reused.
     released: bool,
     /// The previous limits on open files, while the node is limited.
     files: BTreeMap<(u32, u64), u64>,
 }
 
+/// The fields of `/proc/PID/stat` that are needed, for a process or a thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ProcStat {
     pid: u32,
@@ -75,13 +77,13 @@ impl ProcessTree {
         self.state.lock().released = true;
     }
 
-    /// Records all present processes, so that they are known once the first one is gone.
+    /// Records all current processes, so that they are still known once the first process is gone.
     pub fn scan(&self) {
         self.living();
     }
 
-    /// Sends a signal to all processes, including new ones. Only for signals after which no process
-    /// can start another.
+    /// Sends a signal to all processes, and repeats until no new process appears. Use this only for
+    /// signals after which no process can start another.
     pub fn send(&self, signal: Signal) {
         let mut reached = BTreeSet::new();
         loop {
@@ -108,6 +110,7 @@ impl ProcessTree {
         }
     }
 
+    /// Counts the node's processes, their threads, and the threads that are stopped.
     pub fn census(&self) -> ThreadCounts {
         let mut census = ThreadCounts::default();
         for process in self.living() {
@@ -130,13 +133,14 @@ impl ProcessTree {
 
     /// Lets stopped processes run for about `time`, and returns the actual time.
     pub fn run_for(&self, time: Duration) -> Duration {
-        // Finding them takes longer than some may run.
+        // Find the processes in advance, because the search may take longer than `time`.
         let known = self.living();
         let began = Instant::now();
         known.iter().for_each(|it| it.send(Signal::SIGCONT));
         thread::sleep(time);
         known.iter().for_each(|it| it.send(Signal::SIGSTOP));
         let ran = began.elapsed();
+        // Also stop the processes that were started in the meantime.
         self.send(Signal::SIGSTOP);
         ran
     }
@@ -182,6 +186,7 @@ impl ProcessTree {
         Ok(())
     }
 
+    /// Scans `/proc`, remembers the node's processes, and returns those that are alive.
     fn living(&self) -> Vec<ProcStat> {
         let folders = fs::read_dir("/proc").into_iter().flatten().flatten();
         let pids = folders.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
@@ -209,7 +214,8 @@ impl ProcessTree {
 }
 
 impl TreeState {
-    /// A process's previous limit. For newer processes, the highest limit in the node.
+    /// Returns a process's previous limit. A process that started during the fault gets the highest
+    /// limit in the node.
     fn old_limit(&self, process: &ProcStat) -> Option<u64> {
         let own = self.files.get(&process.identity());
         own.or_else(|| self.files.values().max()).copied()
@@ -235,11 +241,13 @@ fn select_members(
 ) -> Vec<ProcStat> {
     let is_ours = |process: &ProcStat| {
         tree.members.contains(&process.identity())
+            // After the first process is reaped, its group number may belong to another program.
             || !tree.released && process.group == first
             || is_inside(process)
     };
     let (mut found, mut others): (Vec<ProcStat>, Vec<ProcStat>) =
         all.iter().partition(|it| is_ours(it));
+    // Add the children of each member, breadth first.
     let mut next = 0;
     while let Some(parent) = found.get(next).map(|process| process.pid) {
         found.extend(others.extract_if(.., |process| process.parent == parent));
@@ -254,17 +262,21 @@ impl ProcStat {
         ProcStat::parse(&fs::read_to_string(format!("{folder}/stat")).ok()?)
     }
 
-    /// Its present state, or `None` if it has ended, even if its id was reused.
+    /// Returns the current state of the process, or `None` if it has ended, even if its id was
+    /// reused.
     fn reread(&self) -> Option<ProcStat> {
         let now = ProcStat::read(&format!("/proc/{}", self.pid));
         now.filter(|now| now.identity() == self.identity())
     }
 
-    /// The command's name may contain any character, so only the last parenthesis ends it.
+    /// Parses a `stat` file. The command's name may contain any character, so only the last
+    /// parenthesis ends it.
     fn parse(text: &str) -> Option<ProcStat> {
         let (pid, _) = text.split_once(' ')?;
         let fields = text.get(text.rfind(')')? + 1..)?;
         let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
+        // The indices count from the state, which follows the name. These four are the user and
+        // system times.
         let times = fields.get(11..15)?.iter();
         Some(ProcStat {
             pid: pid.parse().ok()?,
@@ -283,7 +295,8 @@ impl ProcStat {
         threads.filter(|thread| !is_dead(thread.state))
     }
 
-    /// The `stat` file only shows the first thread, which may end before the others.
+    /// Returns whether any thread is alive. The `stat` file only shows the first thread, which may
+    /// end before the others.
     fn is_alive(&self) -> bool {
         !is_dead(self.state) || self.threads().next().is_some()
     }
@@ -292,13 +305,15 @@ impl ProcStat {
         let open = fs::read_dir(format!("/proc/{}/fd", self.pid))?.flatten();
         let numbers = open.filter_map(|file| file.file_name().to_str()?.parse().ok());
         let (files, now): (BTreeSet<u64>, _) = (numbers.collect(), self.prlimit(None)?);
-        // The kernel always uses the lowest free number.
+        // The kernel always uses the lowest free number, so a limit at that number blocks every new
+        // file.
         let free = (0..).find(|number| !files.contains(number)).unwrap_or(0);
         let rlim_cur = free.min(now.rlim_cur);
         self.prlimit(Some(libc::rlimit { rlim_cur, ..now }))?;
         Ok(files.len())
     }
 
+    /// Raises the limit back to `before`, and returns whether it was lower.
     fn free_files(&self, before: u64) -> io::Result<bool> {
         let now = self.prlimit(None)?;
         // The process may have lowered its hard limit, which cannot be undone.
@@ -310,6 +325,7 @@ impl ProcStat {
         Ok(is_limited)
     }
 
+    /// Turns an error into `None` if the process has ended.
     fn unless_ended<T>(&self, done: io::Result<T>) -> io::Result<Option<T>> {
         match done {
             Err(_) if !self.reread().is_some_and(|now| now.is_alive()) => Ok(None),
@@ -317,7 +333,7 @@ impl ProcStat {
         }
     }
 
-    /// Sets the limit on open files, if there is a new one, and returns the former one.
+    /// Sets the limit on open files to `now`, if that is given, and returns the previous limit.
     fn prlimit(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
         match self.prlimit_as_caller(now) {
             Err(error) if error.raw_os_error() == Some(libc::EPERM) => self.prlimit_as_owner(now),
@@ -325,8 +341,9 @@ impl ProcStat {
         }
     }
 
-    /// In a CI job's container, root lacks `CAP_SYS_RESOURCE`, and so may not limit another user's
-    /// process. A caller with the same real ids may (prlimit(2)), so a thread takes them and ends.
+    /// Like `prlimit`, with the ids of the process's owner. In a CI job's container, root lacks
+    /// `CAP_SYS_RESOURCE`, and so may not limit another user's process. A caller with the same real
+    /// ids may (prlimit(2)), so a temporary thread takes these ids.
     fn prlimit_as_owner(&self, now: Option<libc::rlimit>) -> io::Result<libc::rlimit> {
         const UNCHANGED: u32 = u32::MAX;
 
@@ -376,6 +393,8 @@ impl ProcStat {
         };
         // SAFETY: the descriptor has no other owner.
         let held = unsafe { OwnedFd::from_raw_fd(opened as i32) };
+        // Check the identity after opening the pidfd, which from then on refers to one fixed
+        // process.
         if self.reread().is_some() {
             let (call, nothing) = (libc::SYS_pidfd_send_signal, ptr::null::<libc::siginfo_t>());
             // SAFETY: with a null pointer, the kernel fills in the sender as for `kill`.

@@ -1,6 +1,6 @@
 //! Finds the processes of a node's group with libproc. Processes that left the group are not found.
 //!
-//! macOS stops whole processes, so a stopped one has no running threads.
+//! macOS stops whole processes, so a stopped process has no running threads.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -15,6 +15,7 @@ use nix::unistd::Pid;
 
 use super::ThreadCounts;
 
+/// The initial size of the buffer for process ids.
 const SOME: usize = 64;
 
 #[derive(Debug)]
@@ -47,7 +48,7 @@ impl ProcessTree {
         false
     }
 
-    /// The parents are not known here, so all stopped processes continue.
+    /// Continues all stopped processes, because their parents are not known on macOS.
     pub fn unblock_parents(&self) {
         self.resume();
     }
@@ -55,7 +56,7 @@ impl ProcessTree {
     pub fn resume(&self) {
         let stopped = self.living().filter(|&(_, status)| status == libc::SSTOP);
         for (pid, _) in stopped {
-            // It may have ended in between.
+            // The process may have ended in the meantime.
             let _ = kill(Pid::from_raw(pid), Signal::SIGCONT);
         }
     }
@@ -118,18 +119,20 @@ fn members(group: u32) -> Vec<c_int> {
             pids.truncate(count);
             return pids;
         }
-        // There may be more.
+        // The buffer is full, so there may be more.
         pids.resize(2 * count, 0);
     }
 }
 
-/// The number of threads. At least 1, because the system does not report it for other users.
+/// Returns the number of threads. The result is at least 1, because the system does not report it
+/// for other users.
 fn threads(pid: c_int) -> usize {
     let task: Option<libc::proc_taskinfo> = about(pid, libc::PROC_PIDTASKINFO);
     let count = task.and_then(|task| usize::try_from(task.pti_threadnum).ok());
     count.unwrap_or(0).max(1)
 }
 
+/// Reads one kind of information about a process with `proc_pidinfo`.
 fn about<T: Copy>(pid: c_int, question: c_int) -> Option<T> {
     let mut info = MaybeUninit::<T>::zeroed();
     let size = size_of::<T>() as c_int;

@@ -16,7 +16,7 @@ use nix::unistd::{Pid, User, getegid, geteuid, getpid, getppid, write};
 
 use crate::mechanisms::process::NodeSetup;
 
-/// Whether nodes die with the thread that started them, even without the guardian.
+/// True if nodes die with the thread that started them, even without the guardian.
 pub(in crate::mechanisms::process) const ENDS_WITH_PARENT: bool = true;
 
 const NOBODY: u32 = 65534;
@@ -37,8 +37,8 @@ impl Sandbox {
         })
     }
 
-    /// Moves the calling process there. Only makes system calls, so it is safe between fork and
-    /// exec.
+    /// Moves the calling process into the sandbox. Only makes system calls, so it is safe between
+    /// fork and exec.
     pub fn enter(&self) -> io::Result<()> {
         if let Some(namespace) = &self.namespace {
             setns(&**namespace, CloneFlags::CLONE_NEWNET)?;
@@ -46,8 +46,8 @@ impl Sandbox {
         if let Some(fake) = &self.user {
             fake.enter()?;
         }
-        // It adopts orphans, like the first process of a container, so that all its descendants can
-        // be found.
+        // The process adopts orphans, like the first process of a container, so that all its
+        // descendants can be found.
         prctl::set_child_subreaper(true)?;
         die_with(self.harness, Signal::SIGKILL)
     }
@@ -86,7 +86,7 @@ pub fn try_user() -> io::Result<()> {
 
 fn die_with(parent: Pid, signal: Signal) -> io::Result<()> {
     prctl::set_pdeathsig(signal)?;
-    // If the parent died before the request, nobody would ever kill this process.
+    // If the parent died before the request, the signal would never come.
     if getppid() != parent {
         return Err(Errno::ESRCH.into());
     }
@@ -101,7 +101,8 @@ pub(in crate::mechanisms) struct FakeUser {
 }
 
 impl FakeUser {
-    /// `None` if the process would not see root anyway.
+    /// Looks up a user by name. Returns `None` if the harness is not root, because no fake user is
+    /// needed then.
     fn named(name: &str) -> io::Result<Option<FakeUser>> {
         if !geteuid().is_root() {
             return Ok(None);
@@ -124,7 +125,7 @@ impl FakeUser {
         self.map_users()
     }
 
-    /// Does the rest, in a process that has just left the harness's users.
+    /// Writes the id maps of a process that has just entered a new user namespace.
     pub fn map_users(&self) -> io::Result<()> {
         // The kernel requires this order.
         for (file, text) in [

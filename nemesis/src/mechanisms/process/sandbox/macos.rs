@@ -41,7 +41,8 @@ impl Sandbox {
     }
 }
 
-/// Tests whether a node can run as another user. Here it works only if that is not needed.
+/// Tests whether a node can run as another user. On macOS, this succeeds only if no other user is
+/// needed.
 ///
 /// # Errors
 ///

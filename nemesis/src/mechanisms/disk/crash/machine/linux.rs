@@ -1,8 +1,9 @@
-//! Lets a thread, and all that it starts, see a machine of its own. That needs no root.
+//! Uses namespaces to give a thread, and every process that it starts, a *private machine*: its own
+//! boot id and mounts, and optionally its own network. This needs no root.
 //!
-//! A power failure gives a machine a new boot id, and some stores check their files only then. And
-//! many stores save their paths and addresses, so clusters that restart on the same disk at the
-//! same time must all find the same ones.
+//! A power failure gives a host a new boot id, and some stores check their files only then. Many
+//! stores also save their paths and addresses. So clusters that restart from the same disk at the
+//! same time must all find the same paths and addresses.
 
 use std::fs::{self, File};
 use std::io;
@@ -22,7 +23,7 @@ use crate::mechanisms::switch::device;
 
 const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
 
-/// Holds another random id each time it is read.
+/// A file that returns a new random id each time it is read.
 const RANDOM_ID: &str = "/proc/sys/kernel/random/uuid";
 
 const SHARED_MEMORY: &str = "/dev/shm";
@@ -43,15 +44,16 @@ impl PrivateMachine {
             return Ok(());
         }
 
-        // Some systems allow a user namespace, and nothing in it. There is no way back from there.
+        // Try it in a child first. Some systems allow a user namespace but nothing inside it, and a
+        // process cannot leave it again.
         let (user, group) = (geteuid().as_raw(), getegid().as_raw());
         let same_user = FakeUser::new(user, group);
         succeeds_in_child(move || same_user.enter().and_then(|()| unshare_mounts()))?;
         FakeUser::new(user, group).enter()
     }
 
-    /// Moves this thread to a machine that differs only in its boot id, and only after a
-    /// [`reboot`](Self::reboot). `folder` holds a file for a moment.
+    /// Moves this thread to a private machine that differs only in its boot id, and only after a
+    /// [`reboot`](Self::reboot). `folder` briefly holds a temporary file.
     pub fn enter(folder: &Path) -> io::Result<PrivateMachine> {
         unshare_mounts()?;
         // The thread may have inherited the boot id of another private machine.
@@ -61,13 +63,15 @@ impl PrivateMachine {
         fs::write(&path, fs::read(BOOT_ID)?)?;
         let boot_id = File::options().write(true).open(&path)?;
         let mounted = mount(Some(&path), BOOT_ID, NONE, MsFlags::MS_BIND, NONE);
+        // The mount and the open descriptor keep the file alive without its name.
         fs::remove_file(&path)?;
         mounted?;
         Ok(PrivateMachine { boot_id })
     }
 
-    /// Like [`enter`](Self::enter), and the thread also sees `copy` in place of `folder`. It has a
-    /// network of its own, in which it leases the cluster addresses that `address` belongs to.
+    /// Like [`enter`](Self::enter), but the thread also sees `copy` in place of `folder`. The
+    /// thread gets its own network, in which it leases the cluster addresses that `address` belongs
+    /// to.
     pub fn enter_copy(folder: &Path, copy: &Path, address: IpAddr) -> io::Result<PrivateMachine> {
         let machine = PrivateMachine::enter(copy)?;
         mount(Some(copy), folder, NONE, MsFlags::MS_BIND, NONE)?;
@@ -97,7 +101,7 @@ impl PrivateMachine {
     }
 }
 
-/// Gives this thread its own mounts, and hides them from all others.
+/// Gives this thread its own mounts, and hides them from all other threads.
 fn unshare_mounts() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;

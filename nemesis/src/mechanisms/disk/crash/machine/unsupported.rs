@@ -1,4 +1,4 @@
-//! Other systems have no namespaces.
+//! A stub of `PrivateMachine` for systems other than Linux, which have no namespaces.
 
 use std::io;
 use std::net::IpAddr;

@@ -1,8 +1,9 @@
-//! An account is the recording of one running node, without all that is safe already.
+//! An *account* is the recording of one running node, reduced to the changes that are not safe yet.
+//! A power loss in a run uses it to discard unsynced data.
 //!
-//! Its images have every name and size, but only the *saved* pages: those that a call is about to
-//! overwrite, cut off or delete. All other pages are equal on every possible disk, so they stay in the
-//! real files.
+//! The images of an account have every name and size, but only the *saved* pages: the pages that a
+//! call is about to overwrite, cut off or delete. All other pages are equal on every possible disk,
+//! so they stay in the real files.
 //!
 //! ```text
 //!   first: the disk  ──  steps: what is not safe yet  ──>  latest: the real files
@@ -21,32 +22,36 @@ use super::{Recording, RecordingStage};
 use crate::disk::calls::PAGE;
 use crate::disk::crash::image::{Change, InodeId, Page, read_pages};
 
-/// The most bytes of a file that are read at once. Its node waits meanwhile, for some 20 ms.
+/// The maximum number of bytes of a file that are read at once. The node waits in the meantime, for
+/// about 20 ms.
 pub(super) const READ_MAX: u64 = 16 << 20;
 
+/// The state that an account needs in addition to that of a full recording.
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     /// The numbers of the saved pages, for each file that calls have changed.
     pub(super) saved: BTreeMap<InodeId, BTreeSet<u64>>,
     /// The pages that count as clean after a failed sync, although the disk lacks them.
     pub(super) dropped: BTreeSet<(InodeId, u64)>,
-    /// The files whose former content could not be saved, so that the present call cannot be lost.
+    /// The files whose former content could not be saved, so that the current call cannot be lost.
     pub(super) unsaved: Vec<InodeId>,
     /// The name of a file that was too large to follow, and so has lost nothing.
     pub(super) unfollowed: Option<String>,
     pub(super) torn: Option<TornWrite>,
-    /// Whether the node has ever changed its data folder.
+    /// True if the node has ever changed its data folder.
     pub(super) has_changes: bool,
-    /// The number of saved pages outside watched files, and the number of steps, after the last
-    /// write-back. The first one counts on from there.
+    /// The number of saved pages outside watched files. Each write-back recounts it, and each newly
+    /// saved page adds to it.
     pub(super) pages_held: usize,
+    /// The number of steps that the last write-back left.
     pub(super) steps_left: usize,
-    /// The numbers of files and of watched ones, after unused ones were last forgotten.
+    /// The number of watched files that the last search for unused watches left.
     pub(super) watched_left: usize,
+    /// The number of files that were left when deleted files were last forgotten.
     pub(super) files_left: usize,
 }
 
-/// The write during which the power fails. The real file has nothing of it.
+/// The write during which the power fails. None of it has reached the real file.
 #[derive(Debug)]
 pub(super) struct TornWrite {
     pub id: InodeId,
@@ -54,14 +59,15 @@ pub(super) struct TornWrite {
     pub bytes: Vec<u8>,
 }
 
-/// Whether a file can be read at once from this place on. Holes cost nothing.
+/// Returns whether the part of a file after `from` is small enough to read at once. Holes cost
+/// nothing.
 pub(super) fn is_small(file: &File, from: u64) -> bool {
     let about = file.metadata();
     about.is_ok_and(|it| it.len().saturating_sub(from).min(it.blocks() * 512) <= READ_MAX)
 }
 
 impl Recording {
-    /// An account that is not open yet.
+    /// Creates an account that is not open yet.
     pub(crate) fn new_account(folder: PathBuf) -> Recording {
         Recording {
             folders: vec![folder],
@@ -78,8 +84,8 @@ impl Recording {
         self.account.as_mut().expect("only accounts get here")
     }
 
-    /// Begins with the present files as safe. A node may create its data folder itself, so every call
-    /// tries that.
+    /// Opens the account, with the current files counting as safe. Every call tries this, because a
+    /// node may create its data folder itself.
     pub(crate) fn open_account(&mut self) {
         if !self.is_account() || !self.is_idle() {
             return;
@@ -104,7 +110,8 @@ impl Recording {
         self.unexplained_file = unexplained_file;
     }
 
-    /// Closes an account if a call is about to rename or delete the data folder itself.
+    /// Closes an account if a call is about to rename or delete the data folder itself. Returns
+    /// whether it did.
     pub(crate) fn close_if_moved(&mut self, paths: &[PathBuf]) -> bool {
         let is_moved = self.is_account() && paths.contains(&self.folders[0]);
         if is_moved {
@@ -113,16 +120,18 @@ impl Recording {
         is_moved
     }
 
+    /// Returns whether the node has ever changed its data folder.
     pub(super) fn has_changes(&mut self) -> bool {
         let mut changes = self.steps.iter().map(|step| &step.change);
         changes.any(|it| !matches!(it, Change::Sync { .. })) || self.account().has_changes
     }
 
-    /// Learns what has happened to a file without a call, before a call changes it.
+    /// Catches up with changes to a file that no call has shown, before a call changes the file.
     pub(crate) fn refresh(&mut self, id: InodeId, path: &Path) {
         let Some(account) = &mut self.account else {
             return;
         };
+        // No call has changed this file yet, so take its size from the real file.
         if !account.saved.contains_key(&id)
             && let Ok(about) = fs::metadata(path)
         {
@@ -133,7 +142,8 @@ impl Recording {
         self.compare(id);
     }
 
-    /// Saves the pages with these bytes, unless the images have them. Pages of zeros need no saving.
+    /// Saves the pages that contain `bytes`, unless the images already have them. Pages of zeros
+    /// need no saving.
     pub(crate) fn save(&mut self, id: InodeId, path: &Path, bytes: Range<u64>) {
         let end = bytes.end.min(self.size(id));
         let Some(account) = &mut self.account else {
@@ -160,8 +170,8 @@ impl Recording {
         }
     }
 
-    /// Saves what a call is about to cut off or delete. If that is too much, the call reaches the disk
-    /// at once, as any call may.
+    /// Saves the data that a call is about to cut off or delete. If there is too much, the call
+    /// reaches the disk at once, as any call may.
     pub(crate) fn save_from(&mut self, id: InodeId, path: &Path, offset: u64) {
         if !self.is_account() || self.latest.inodes[id].target.is_some() {
             return;
@@ -171,6 +181,7 @@ impl Recording {
         }
 
         let is_followed = self.watched.get(&id).is_none_or(|it| it.is_followed);
+        // A folder can be restored only if it is empty.
         let mut is_saved = self.latest.inodes[id].entries.is_empty();
         if path.is_file() {
             self.refresh(id, path);
@@ -194,11 +205,11 @@ impl Recording {
         account.dropped.remove(&(id, number))
     }
 
-    /// A sync fails. Linux then marks the file's dirty pages as clean, so they reach the disk only if
-    /// they are written again (Rebello et al., *Can Applications Recover from fsync Failures?*, ATC
-    /// 2020, §3).
+    /// Handles a failed sync. Linux then marks the file's dirty pages as clean, so they reach the
+    /// disk only if they are written again (Rebello et al., *Can Applications Recover from fsync
+    /// Failures?*, ATC 2020, §3).
     pub(crate) fn drop_dirty_pages(&mut self, id: InodeId) {
-        // A write through memory could repair a page unseen.
+        // Skip watched files, because a write through memory could repair a page unnoticed.
         if !self.is_account() || self.watched.contains_key(&id) {
             return;
         }
@@ -220,7 +231,7 @@ impl Recording {
         }
     }
 
-    /// Ends the watch of a file. One that was too large to follow counts as synced.
+    /// Stops watching a file. A file that was too large to follow counts as synced.
     pub(super) fn unwatch(&mut self, id: InodeId) {
         if let Some(watched) = self.watched.remove(&id)
             && !watched.is_followed
@@ -230,13 +241,14 @@ impl Recording {
         }
     }
 
-    /// The node is about to start again. What it had not synced is still only in the cache.
+    /// Prepares the account for a restart of the node. Unsynced data is still only in the cache,
+    /// and can still be lost.
     pub(crate) fn note_restart(&mut self) {
         self.account().torn = None;
         self.compare_with_files();
 
         // A recovery reads dropped pages from the cache, and cannot know that the disk lacks them.
-        // Few stores survive that, so a node that restarts is not held to it.
+        // Few stores survive that, so these pages count as synced after a restart.
         let dropped = take(&mut self.account().dropped);
         self.sync_files(BTreeSet::from_iter(dropped.into_iter().map(|(id, _)| id)));
     }

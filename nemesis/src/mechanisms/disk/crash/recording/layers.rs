@@ -1,7 +1,8 @@
 //! Adds the files that an overlay has copied from an image into a data folder.
 //!
-//! No call creates such a copy. A program cannot tell it from the original, so the recording has it
-//! from its beginning. An account does the same with every file that comes from outside its node.
+//! No call creates such a copy. A program cannot tell the copy from the original, so the recording
+//! treats it as present from the beginning. An account does the same with every file that comes
+//! from outside its node.
 
 use std::fs;
 use std::path::Path;
@@ -29,7 +30,8 @@ impl Recording {
         }
     }
 
-    /// Adds all that is unknown in the layers of all nodes, such as the copies of a `chown`.
+    /// Adds every unknown file in the layers of all nodes, such as the copies that a `chown`
+    /// causes.
     pub(crate) fn adopt_all_copies(&mut self) {
         for node in 0..self.folders.len() {
             let mut left = vec![self.folders[node].clone()];
@@ -46,6 +48,8 @@ impl Recording {
         }
     }
 
+    /// Returns the entry of `folder` for `path`. If only the real folder has it, adds it to both
+    /// images first.
     fn find_or_adopt(&mut self, folder: InodeId, path: &Path) -> Option<InodeId> {
         let name = path.file_name()?;
         if let Some(id) = self.latest.inodes[folder].entries.get(name) {
@@ -55,7 +59,8 @@ impl Recording {
             return None;
         }
 
-        // Whoever has put it there may have synced it, so no earlier step may take its name back.
+        // The program that put the file there may have synced it, so no earlier step may undo its
+        // name.
         if self.is_account() && self.find_renamed_files().contains(&folder) {
             self.sync_files([folder]);
         }

@@ -1,4 +1,5 @@
-//! Turns the files of a dead node into one of the disks that its account allows.
+//! Applies a power failure to the real files of a dead node. The node's *account*, which is the
+//! recording of its unsynced changes, says which disks are possible.
 
 mod in_place;
 #[cfg(all(test, target_os = "linux"))]
@@ -21,18 +22,19 @@ use crate::rng::FaultRng;
 /// The data that a file lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostData {
-    /// Its name in the node's data folder.
+    /// The name of the file in the node's data folder.
     pub file: PathBuf,
     /// The number of lost bytes.
     pub bytes: u64,
-    /// The length of the file before.
+    /// The length of the file before the loss.
     pub of: u64,
 }
 
-/// The part of the unsynced changes that a power failure takes back.
+/// The part of the unsynced changes that a power failure discards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LossExtent {
     All,
+    /// A random part.
     Drawn,
 }
 
@@ -40,17 +42,19 @@ pub(crate) enum LossExtent {
 #[derive(Debug, Default)]
 pub(crate) struct DiskLoss {
     pub data: Vec<LostData>,
-    /// The names that are gone, and those that have an earlier file again.
+    /// The names that are gone.
     pub gone: Vec<PathBuf>,
+    /// The names that refer to an earlier file again.
     pub back: Vec<PathBuf>,
-    /// Why some of the data could not be lost.
+    /// The reason why some of the data could not be lost.
     pub untested: Option<String>,
-    /// Whether the node has ever changed the folder.
+    /// True if the node has ever changed the folder.
     pub has_changes: bool,
 }
 
 impl Recording {
-    /// Changes the real files, and closes the account: all that is left is on the disk.
+    /// Discards unsynced changes from the real files, and closes the account. Everything that is
+    /// left counts as synced.
     pub(crate) fn lose_power(
         &mut self,
         extent: LossExtent,
@@ -86,7 +90,7 @@ impl Recording {
         result.map(|()| loss)
     }
 
-    /// Learns what no call of the dead node has shown.
+    /// Catches up with the changes to the real files that no call of the dead node has shown.
     pub(super) fn compare_with_files(&mut self) {
         if self.is_idle() {
             return;
@@ -104,7 +108,8 @@ impl Recording {
             self.account().saved.entry(id).or_default();
         }
 
-        // A step that is taken back must have been the last change of its file.
+        // A step can only be undone if it was the last change to its file. So a file that differs
+        // from the recording counts as synced.
         for (path, id) in self.latest.list(&self.folders).into_iter().rev() {
             self.copy_permissions(id, &path);
             if path.symlink_metadata().is_err() {
@@ -117,7 +122,8 @@ impl Recording {
         }
     }
 
-    /// A kill has come before the creation of this file, or another program has deleted it.
+    /// Removes the name of a recorded file that does not exist. Either a kill came before its
+    /// creation, or another program has deleted it.
     fn forget_missing(&mut self, id: InodeId, path: &Path) {
         self.begin_call(0, String::new());
         self.set_names(0, &[(path, None)]);
@@ -126,6 +132,7 @@ impl Recording {
         }
     }
 
+    /// Returns whether the real file matches the recording in its size and its saved pages.
     fn has_content_of(&mut self, id: InodeId, path: &Path) -> io::Result<bool> {
         let Some(saved) = self.account().saved.get(&id).cloned() else {
             return Ok(true);
@@ -145,7 +152,8 @@ impl Recording {
         Ok(file.metadata()?.len() == inode.size)
     }
 
-    /// Only disks of the model `ext4` are drawn, because a store may refuse those with zeros.
+    /// Chooses the changes to lose. Uses only the model `ext4`, because a store may refuse a disk
+    /// with zeros.
     fn draw_crash(&mut self, extent: LossExtent, rng: &mut FaultRng) -> CrashState {
         let torn_start = self.steps.len();
         let torn_rest = self.add_torn_write(rng).unwrap_or(torn_start);
@@ -155,11 +163,13 @@ impl Recording {
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let unsynced = rules.unsynced(self, call);
         let mut lost = unsynced.clone();
-        // Otherwise a new size could arrive without its dropped page.
+        // With dropped pages, lose everything. Otherwise a new size could arrive without its
+        // dropped page.
         if extent == LossExtent::Drawn && self.account().dropped.is_empty() {
             lost = draw_loss(&rules, &self.steps, &unsynced, rng);
         }
 
+        // Keep the first part of the torn write, and lose the rest of it.
         lost.retain(|step| *step < torn_start);
         lost.extend(torn_rest..self.steps.len());
         rules.lose_dependents(&unsynced, &mut lost);
@@ -172,7 +182,8 @@ impl Recording {
         }
     }
 
-    /// Records the torn write as two. Returns the first step of the second, which never arrives.
+    /// Records the torn write as two writes. Returns the first step of the second write, which
+    /// never arrives.
     fn add_torn_write(&mut self, rng: &mut FaultRng) -> Option<usize> {
         let TornWrite { id, offset, bytes } = self.account().torn.take()?;
         let (path, _) = self
@@ -187,8 +198,8 @@ impl Recording {
         self.refresh(id, &path);
         self.save(id, &path, offset..offset + length);
 
-        // An append can end at any byte, but an overwritten page arrives whole or not at all. A log that is
-        // allocated in advance relies on that to tell a torn record from a damaged one.
+        // An append can end at any byte, but an overwritten page arrives whole or not at all. A
+        // preallocated log relies on that to tell a torn record from a damaged record.
         let mut end = offset + rng.between(1, length - 1);
         if end < self.size(id) {
             end -= end % PAGE;
@@ -205,6 +216,7 @@ impl Recording {
         Some(rest)
     }
 
+    /// Fills `loss` with the differences between the latest files and `disk`.
     fn describe_loss(&mut self, disk: &DiskImage, loss: &mut DiskLoss) {
         let before = BTreeMap::from_iter(self.latest.list(&[PathBuf::new()]));
         let after = BTreeMap::from_iter(disk.list(&[PathBuf::new()]));
@@ -229,6 +241,8 @@ impl Recording {
         }
     }
 
+    /// Returns the difference in size, plus the number of changed bytes in the part that both
+    /// versions have.
     fn count_lost_bytes(&mut self, id: InodeId, disk: &DiskImage) -> u64 {
         let saved = self.account().saved.get(&id).cloned().unwrap_or_default();
         let (before, after) = (&self.latest.inodes[id], &disk.inodes[id]);

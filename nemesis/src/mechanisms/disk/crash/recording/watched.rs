@@ -1,8 +1,9 @@
 //! Finds the changes whose data no call shows: writes to mapped memory, and copies by the kernel.
 //!
-//! Such a file is compared with the recording before every call of any node. Each page that differs
-//! becomes a call of its own, whose moment is unknown, so no crash is planned there. An account
-//! compares it only before a call on the same file, and at a power failure.
+//! Such a file is *watched*: it is compared with the recording before every call of any node. Each
+//! page that differs becomes a call of its own. The time of that call is unknown, so no crash is
+//! planned there. An account compares the file only before a call on the same file, and at a power
+//! failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -23,15 +24,16 @@ pub(crate) struct WatchedFile {
     node: usize,
     pub(super) name: String,
     pub(super) file: File,
-    /// The processes that have mapped it. Without any, it changes only during a copy.
+    /// The processes that have mapped the file. Without any, the file changes only during a copy.
     mapped_by: BTreeSet<u32>,
-    /// When a call last asked to map it or to copy into it.
+    /// The time at which a call last asked to map the file or to copy into it.
     last_call: Instant,
-    /// False if it is too large for an account.
+    /// False if the file is too large for an account to follow.
     pub(super) is_followed: bool,
-    /// A file without a name can get one only if it never had one (`O_TMPFILE`).
+    /// True if the file has ever had a name. A file without a name can get one only if it never had
+    /// one (`O_TMPFILE`).
     had_name: bool,
-    /// The threads that are copying into it with `O_DSYNC`, and since when.
+    /// The threads that are copying into the file with `O_DSYNC`, with the start time of each copy.
     synced_copies: BTreeMap<u32, Instant>,
 }
 
@@ -51,7 +53,8 @@ impl WatchedFile {
 }
 
 impl Recording {
-    /// Compares a file with the recording before every call from now on. `path` leads to it now.
+    /// Compares a file with the recording before every call from now on. `path` must currently lead
+    /// to the file.
     pub(crate) fn watch(
         &mut self,
         node: usize,
@@ -64,7 +67,8 @@ impl Recording {
             return Some(());
         }
 
-        // During a run, a node may want to execute a program that it has copied.
+        // An account opens the file read-only, because the node may want to execute a program that
+        // it has copied.
         let file = File::options()
             .read(true)
             .write(!self.is_account())
@@ -107,7 +111,7 @@ impl Recording {
         }
     }
 
-    /// The same, and ends the watch of a file that only copies have changed.
+    /// Like `compare`, but also stops watching a file that only copies have changed.
     pub(super) fn compare_before_sync(&mut self, id: InodeId) {
         self.compare(id);
         if self
@@ -119,8 +123,8 @@ impl Recording {
         }
     }
 
-    /// Ends the watch of the files that no process has mapped any more. Those in the newer half may
-    /// still wait for their mapping or their copy.
+    /// Stops watching the files that no process has mapped any more. Checks only the older half,
+    /// because newer files may still be waiting for their mapping or their copy.
     pub(super) fn unwatch_unused(&mut self) {
         let mut older = Vec::from_iter(&self.watched);
         older.sort_by_key(|(_, watched)| watched.last_call);
@@ -158,7 +162,8 @@ impl Recording {
         }
     }
 
-    /// A thread makes a call, so its earlier copies have returned.
+    /// Ends the synced copies of a thread. The thread is making another call, so its earlier copies
+    /// have returned.
     pub(crate) fn end_copies_of(&mut self, thread: u32) {
         let mut files = self.watched.values();
         if !files.any(|watched| watched.synced_copies.contains_key(&thread)) {
@@ -196,6 +201,7 @@ impl Recording {
             self.add_pages(id, *offset, bytes);
         }
 
+        // A copy with `O_DSYNC` syncs the pages that it writes.
         if let Some(copy_began) = watched.synced_copies.values().min()
             && let (Some(first), Some(last)) = (pages.first(), pages.last())
         {
@@ -205,8 +211,8 @@ impl Recording {
         }
     }
 
-    /// Reads the changed pages until two reads are equal. These show one moment, although other
-    /// threads keep running.
+    /// Reads the changed pages until two reads are equal. Equal reads show a consistent state,
+    /// although other threads keep running.
     fn settled_changes(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
         let mut pages = self.changed_pages(id, file);
         for _ in 0..READS_MAX {
@@ -221,7 +227,7 @@ impl Recording {
         pages
     }
 
-    /// The pages of a file that differ from the recording, in their order.
+    /// Returns the pages of a file that differ from the recording, in order.
     fn changed_pages(&self, id: InodeId, file: &File) -> Vec<ChangedPage> {
         let recorded = &self.latest.inodes[id];
         let mut pages = read_pages(file, 0..u64::MAX).unwrap_or_default();

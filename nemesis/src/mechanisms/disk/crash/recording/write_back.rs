@@ -1,4 +1,6 @@
-//! Keeps an account small: moves safe steps to its disk, and frees what no other step needs.
+//! Keeps an account small. An *account* is the recording of a running node's unsynced changes. A
+//! *write-back* applies the safe steps to the account's disk image, and frees the pages that no
+//! other step needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -8,18 +10,20 @@ use crate::disk::calls::PAGE;
 use crate::disk::crash::dependencies::{Dependencies, DiskModel};
 use crate::disk::crash::image::{Change, InodeId};
 
-/// The most steps and saved pages, which take 64 MiB at most. Beyond that, the files with most of them
-/// reach the disk without a sync, as they do when the kernel's cache is full.
+/// The maximum number of steps and saved pages, which take 64 MiB at most. Beyond that, the files
+/// with the most steps reach the disk without a sync, as they do when the kernel's cache is full.
 pub(super) const HELD_MAX: usize = 16_384;
 
-/// Each watched file takes a descriptor and up to 16 MiB, so unused ones are looked for early.
+/// The number of new watched files that triggers a search for unused watches. It is small, because
+/// each watched file takes a descriptor and up to 16 MiB.
 const WATCHED_BATCH: usize = 4;
 
-/// A write-back visits all that is held. So it waits until that has doubled, and grown by this much.
+/// The minimum growth between two write-backs. A write-back visits all held steps, so it waits
+/// until their number has doubled and grown by this much.
 const BATCH: usize = 128;
 
 impl Recording {
-    /// Must follow each call.
+    /// Writes back and frees memory when that is due. Must be called after each recorded call.
     pub(crate) fn limit_memory(&mut self) {
         let Some(account) = &mut self.account else {
             return;
@@ -32,6 +36,7 @@ impl Recording {
         if is_due || is_full || !unsaved.is_empty() {
             self.sync_files(unsaved);
         }
+        // If the write-back has not freed half of the limit, force the busiest files to the disk.
         if is_full && self.steps.len() + self.account().pages_held > HELD_MAX / 2 {
             self.sync_files(self.find_busiest_files());
         }
@@ -44,7 +49,8 @@ impl Recording {
         }
     }
 
-    /// Lets these files reach the disk, with all that any sync takes along.
+    /// Records a sync of each file, which also covers everything that any sync commits, and then
+    /// writes back.
     pub(super) fn sync_files(&mut self, files: impl IntoIterator<Item = InodeId>) {
         for id in files {
             let began = self.begin_call(0, String::new());
@@ -53,7 +59,7 @@ impl Recording {
         self.write_back();
     }
 
-    /// The fewest files that have half of all steps.
+    /// Returns the fewest files that together have half of all steps.
     fn find_busiest_files(&self) -> Vec<InodeId> {
         let mut counts = BTreeMap::<InodeId, usize>::new();
         for id in self.steps.iter().filter_map(|step| step.inode) {
@@ -73,7 +79,7 @@ impl Recording {
         busiest
     }
 
-    /// Moves the safe steps to the disk.
+    /// Applies the safe steps to the first image, which represents the disk, and drops them.
     pub(super) fn write_back(&mut self) {
         self.account().has_changes = self.has_changes();
         let are_safe = self.find_safe_steps();
@@ -93,7 +99,8 @@ impl Recording {
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let mut are_safe = Vec::from_iter((0..self.steps.len()).map(|step| rules.is_safe(step)));
 
-        // A write must not come back after the truncation that has cut it off, so both go together.
+        // A write must not come back after a truncation has cut it off. So the write counts as safe
+        // when the truncation does.
         let mut first_cut_pages = BTreeMap::new();
         for (step, is_safe) in self.steps.iter().zip(&mut are_safe).rev() {
             let first_cut = first_cut_pages.entry(step.inode).or_insert(u64::MAX);
@@ -106,7 +113,8 @@ impl Recording {
         are_safe
     }
 
-    /// The files that a step names, or whose name it takes away.
+    /// Returns the files that an unsynced step gives a name to or takes a name from, and the
+    /// folders of these names.
     pub(super) fn find_renamed_files(&self) -> BTreeSet<InodeId> {
         let mut files = BTreeSet::new();
         for step in &self.steps {
@@ -128,6 +136,7 @@ impl Recording {
 
         let followed = self.watched.iter().filter(|(_, it)| it.is_followed);
         let followed = BTreeSet::from_iter(followed.map(|(id, _)| *id));
+        // Files in `whole` keep all their saved pages. Other files keep only those in `pages`.
         let mut whole = self.find_renamed_files();
         whole.extend(&followed);
         let mut pages = self.account().dropped.clone();
@@ -151,7 +160,7 @@ impl Recording {
         }
         saved.retain(|id, numbers| whole.contains(id) || !numbers.is_empty());
 
-        // No write-back would free watched or dropped pages, so they must not call for one.
+        // Watched and dropped pages are not counted, because no write-back would free them.
         let unwatched = saved.iter().filter(|(id, _)| !followed.contains(id));
         let count: usize = unwatched.map(|(_, numbers)| numbers.len()).sum();
         let account = self.account();
@@ -161,6 +170,8 @@ impl Recording {
 
     /// Forgets the files that are on no possible disk.
     fn forget_deleted_files(&mut self) {
+        // Mark every file that is reachable from a step, a root or a watch, and then sweep the
+        // rest.
         let mut waiting = Vec::from_iter(self.find_renamed_files());
         waiting.extend(self.steps.iter().filter_map(|step| step.inode));
         waiting.extend(self.first.roots.iter().chain(self.watched.keys()));

@@ -15,7 +15,7 @@ pub(super) const CALLS: [c_long; 6] = [
     SYS_fremovexattr,
 ];
 
-/// Linux refuses longer values (`man 7 xattr`).
+/// The maximum length of a value. Linux refuses longer values (`man 7 xattr`).
 const VALUE_MAX: u64 = 65_536;
 
 #[allow(non_upper_case_globals)]
@@ -52,7 +52,7 @@ impl NodeCall<'_> {
         Some(reply_with(result))
     }
 
-    /// The recorded file whose attribute the call changes, and a path to it.
+    /// Returns the recorded file whose attribute the call changes, and a path to it.
     fn attribute_owner(&mut self) -> Option<(InodeId, PathBuf)> {
         if matches!(self.call.number, SYS_fsetxattr | SYS_fremovexattr) {
             return Some((self.find_open()?, self.call.file(0).proc_link()));
@@ -60,7 +60,7 @@ impl NodeCall<'_> {
 
         self.copy_up(CWD, 0);
         let path = self.call.path_in(CWD, 0);
-        // A symbolic link cannot have the attributes that are kept.
+        // A symbolic link cannot have the attributes that are tracked.
         if matches!(self.call.number, SYS_lsetxattr | SYS_lremovexattr) && path.is_symlink() {
             return None;
         }

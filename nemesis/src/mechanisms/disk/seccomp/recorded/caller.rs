@@ -1,5 +1,5 @@
 //! Performs a call with the user and the groups of the process that has made it. The servers in
-//! containers change their user, and must own what they create.
+//! containers change their user, and must own the files that they create.
 
 use super::*;
 use crate::disk::crash::Owner;
@@ -24,7 +24,8 @@ impl FileCredentials {
         })
     }
 
-    /// Gives them to this thread only. The C library's `setgroups` would change all threads.
+    /// Applies the credentials to this thread only. The C library's `setgroups` would change all
+    /// threads.
     fn assume(&self) {
         let (user, group) = self.owner;
         // SAFETY: the list outlives the call, and the other arguments are numbers.
@@ -37,13 +38,13 @@ impl FileCredentials {
 }
 
 impl SystemCall {
-    /// The owner of a file that the call creates.
+    /// Returns the owner of a file that the call creates.
     pub(super) fn owner(self) -> Option<Owner> {
         FileCredentials::of(self.process).map(|it| it.owner)
     }
 
-    /// Does some work with the rights of the caller. It has a thread of its own, because the former
-    /// groups may have no number in this user namespace.
+    /// Runs `work` with the rights of the caller. Uses a temporary thread, because the former
+    /// groups may have no number in this user namespace, and then cannot be restored.
     pub(super) fn as_caller<T: Send>(self, work: impl FnOnce() -> T + Send) -> Option<T> {
         let credentials = FileCredentials::of(self.process)?;
         thread::scope(|threads| {

@@ -1,4 +1,5 @@
-//! Prepares calls on the files of an image, which are in no data folder until they change.
+//! Prepares calls on the files of a container image. Such a file is in no data folder until it
+//! changes, and the overlay *copies it up* into its upper layer.
 
 use std::os::unix::fs::lchown;
 
@@ -20,7 +21,8 @@ impl NodeCall<'_> {
             return;
         }
 
-        // Any change of metadata copies up, even one that changes nothing.
+        // Any change of metadata makes the overlay copy the file up, even a `lchown` that changes
+        // nothing.
         if outside.symlink_metadata().is_err() {
             let touch = |path: &Path| lchown(view.through_mounts(path), None, None);
             let _ = touch(inside).or_else(|_| touch(inside.parent().unwrap_or(inside)));

@@ -8,13 +8,15 @@ use super::*;
 use crate::disk::container::ContainerView;
 
 impl NodeCall<'_> {
-    /// Performs a call on names, and records it if it succeeds.
+    /// Performs a call on names, and records it if it succeeds. `folders` holds the positions of
+    /// the call's folder arguments, each of which is followed by a path.
     pub(super) fn change_names(&mut self, verb: &str, folders: &[usize]) -> Option<CallReply> {
         let paths = folders.iter().map(|at| self.call.resolved_path(*at));
         let paths: Vec<_> = paths.collect::<Option<_>>()?;
         let names = paths.iter();
         let names = names.filter_map(|path| self.recording.name_of(self.node, path));
         let names: Vec<_> = names.map(|name| name.display().to_string()).collect();
+        // Calls outside the data folder pass through.
         if names.is_empty() {
             return None;
         }
@@ -29,6 +31,7 @@ impl NodeCall<'_> {
             }
         }
 
+        // Find the file that each path names before the call.
         let mut before = Vec::new();
         for path in &paths {
             self.recording.adopt_copies(self.node, path);
@@ -41,7 +44,8 @@ impl NodeCall<'_> {
         }
 
         if matches!(verb, "rename" | "delete") {
-            // A file that only gets another name in the data folder keeps its content there.
+            // Save the content of the file that the call removes or replaces. A file that only gets
+            // another name in the data folder keeps its content there.
             let gone = paths
                 .iter()
                 .zip(&before)
@@ -59,12 +63,13 @@ impl NodeCall<'_> {
         Some(reply_with(result))
     }
 
-    /// The file behind a symbolic link, or behind a descriptor in `/proc`.
+    /// Returns the file behind a symbolic link, or behind a descriptor in `/proc`.
     fn find_link_source(&mut self, path: &Path) -> Option<InodeId> {
         if !path.starts_with("/proc") {
             return self.recording.meet(self.node, &path.canonicalize().ok()?);
         }
 
+        // The path has the form `/proc/PID/fd/NUMBER`.
         let file = OpenFile {
             process: path.iter().nth(2)?.to_str()?.parse().ok()?,
             number: path.file_name()?.to_str()?.parse().ok()?,
@@ -72,16 +77,19 @@ impl NodeCall<'_> {
         self.recording.find_open(self.node, file)
     }
 
-    /// Records what the paths name after a call, given what they named before it.
+    /// Records the file that each path names after a call, given the files that the paths named
+    /// before it.
     fn record_meanings(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
         let (node, recording) = (self.node, &mut *self.recording);
         // After an exchange, or a rename to another name of the same file, both names exist.
         let mut meanings = Vec::new();
+        // Pair each path with the former file of the other path. The source of a link does not
+        // change.
         let changed = paths.iter().zip(before.into_iter().rev());
         for (path, known) in changed.skip(usize::from(verb == "link")) {
             let exists = recording.name_of(node, path).is_some() && path.symlink_metadata().is_ok();
             let id = if exists {
-                // An overlay marks the name that a file of an image has lost.
+                // An overlay leaves a whiteout under the name that a file of an image has lost.
                 let known = known.filter(|_| !is_whiteout_at(path));
                 known.or_else(|| recording.import(path))
             } else {
@@ -110,6 +118,7 @@ impl SystemCall {
         let umask = self.umask()?;
 
         let mut a = self.arguments;
+        // Point the arguments at the harness's own copies of the paths.
         for (folder, text) in folders.iter().zip(&texts) {
             (a[*folder], a[folder + 1]) = (CWD, text.as_ptr() as u64);
         }
@@ -129,7 +138,7 @@ impl SystemCall {
         };
 
         if result.is_ok() && self.number == SYS_mkdirat {
-            // The kernel has applied the umask of the harness.
+            // The kernel has applied the umask of the harness, so apply the node's instead.
             let folder = Path::new(OsStr::from_bytes(texts[0].as_bytes()));
             let _ = set_permissions(folder, a[2] as u32 & !umask);
         }

@@ -12,7 +12,7 @@ const NOTHING_SYNCED: &str = "Linux refuses or ignores a sync of the node, so it
 
 /// The part of a file that a sync covers.
 struct SyncedRange {
-    /// `None` stands for all files.
+    /// The synced file, or `None` for all files.
     inode: Option<InodeId>,
     name: String,
     bytes: Range<u64>,
@@ -21,14 +21,14 @@ struct SyncedRange {
 /// A sync that has begun.
 pub struct PendingSync {
     ranges: Vec<SyncedRange>,
-    /// The number of changes before it.
+    /// The number of steps that were recorded before the sync began.
     began: usize,
-    /// Tells its recording from later ones.
+    /// The generation of the sync's recording, which may have ended by the time the sync finishes.
     generation: u64,
 }
 
 impl PendingSync {
-    /// Lets the time of the sync pass, and records it.
+    /// Sleeps for the duration of a sync, and then records it.
     pub fn finish_later(self, recorder: &CallRecorder, node: usize) {
         thread::sleep(SYNC_TIME);
         let mut recording = recorder.lock();
@@ -46,8 +46,8 @@ impl PendingSync {
 }
 
 impl NodeCall<'_> {
-    /// The kernel answers each sync that it might refuse, and those of a run, whose timing matters.
-    /// The others would only cost time.
+    /// Decides whether the kernel performs a sync. It does for each sync that it might refuse, and
+    /// for the syncs of a run, whose timing matters. The other syncs would only cost time.
     pub fn reply_to_sync(&self, scope: &SyncScope, recorder: &CallRecorder) -> CallReply {
         match scope {
             _ if self.recording.is_account() => CallReply::Continue,
@@ -73,7 +73,7 @@ impl NodeCall<'_> {
         }
     }
 
-    /// `None` if there is nothing to record.
+    /// Finds the ranges that a sync covers. Returns `None` if there is nothing to record.
     fn begin_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
         if self.recording.is_idle() {
             return None;
@@ -135,7 +135,7 @@ impl NodeCall<'_> {
             Some(id) => id,
             None => self.synced_elsewhere(path, self.is_on_data_device(path))?,
         };
-        // `mprotect` may have made it writable since it was mapped.
+        // `mprotect` may have made the mapping writable since it was created.
         if range.is_writable && self.recording.find(self.node, path) == Some(id) {
             self.recording.watch(self.node, id, name.clone(), path);
             self.recording.note_mapping(id, self.call.whole_process());
@@ -152,8 +152,8 @@ impl NodeCall<'_> {
         device(path) == device(&self.recording.folders[self.node])
     }
 
-    /// A stand-in for a synced file that the recording does not have. On ext4, such a sync commits
-    /// the names in the data folder too, if both share a file system.
+    /// Returns a placeholder for a synced file that the recording does not have. On ext4, such a
+    /// sync commits the names in the data folder too, if both share a file system.
     fn synced_elsewhere(&mut self, path: &Path, shares_file_system: bool) -> Option<InodeId> {
         if self.recording.name_of(self.node, path).is_some() {
             let call = format!("sync {}", self.name(path));

@@ -3,11 +3,11 @@
 use super::*;
 use crate::disk::calls::{EMPTY, PAGE};
 
-/// After this time, a write that has not arrived has probably failed.
+/// The time after which a write that has not arrived has probably failed.
 const WRITE_MAX: Duration = Duration::from_secs(1);
 
-/// A part of a write, copied from the node. It has the same place within a page as the original,
-/// so the kernel refuses it for `O_DIRECT` exactly if it would refuse the original.
+/// A part of a write, copied from the node. The copy has the same alignment within a page as the
+/// original, so the kernel refuses it for `O_DIRECT` exactly if it would refuse the original.
 struct WritePart {
     buffer: Vec<u8>,
     start: usize,
@@ -16,7 +16,7 @@ struct WritePart {
 /// A write in the terms of `pwritev2`.
 struct NodeWrite {
     parts: Vec<WritePart>,
-    /// `None` for the position of the descriptor.
+    /// The offset in the file, or `None` for the current position of the descriptor.
     offset: Option<i64>,
     flags: c_int,
 }
@@ -31,6 +31,7 @@ impl WritePart {
     fn read(process: u32, address: u64, length: u64) -> Option<WritePart> {
         let bytes = read_memory(process, address, length)?;
         let mut buffer: Vec<u8> = Vec::with_capacity(bytes.len() + PAGE as usize);
+        // Pad the buffer so that the data has the alignment of `address`.
         let start = (address.wrapping_sub(buffer.as_ptr() as u64) % PAGE) as usize;
         buffer.extend_from_slice(&EMPTY[..start]);
         buffer.extend(bytes);
@@ -44,7 +45,8 @@ impl WritePart {
 
 #[allow(non_upper_case_globals)]
 impl NodeWrite {
-    /// `None` if the call shows no data, or the kernel will refuse its arguments.
+    /// Copies a write from the node's memory. Returns `None` if the call shows no data, or the
+    /// kernel will refuse its arguments.
     fn read(call: SystemCall) -> Option<NodeWrite> {
         let [_, address, count, offset, _, flags] = call.arguments;
         let mut parts = Vec::new();
@@ -53,6 +55,7 @@ impl NodeWrite {
         } else if matches!(call.number, SYS_writev | SYS_pwritev | SYS_pwritev2)
             && count <= PARTS_MAX
         {
+            // Each `iovec` has 16 bytes: an address, and then a length.
             for entry in (0..count).map(|index| address.wrapping_add(16 * index)) {
                 let (start, length) = (call.read_word(entry)?, call.read_word(entry + 8)?);
                 parts.push(WritePart::read(call.process, start, length)?);
@@ -82,7 +85,8 @@ impl NodeWrite {
         by_default || self.flags & RWF_APPEND != 0
     }
 
-    /// The place at which it begins, given the state of its descriptor and the size of its file.
+    /// Returns the offset at which the write begins, given the state of its descriptor and the size
+    /// of its file.
     fn start(&self, open_flags: c_int, position: u64, size: u64) -> u64 {
         if self.appends(open_flags) {
             return size;
@@ -114,6 +118,7 @@ impl NodeCall<'_> {
         let id = self.find_open()?;
         let write = NodeWrite::read(self.call)?;
         let name = self.name(&file.path()?);
+        // Give a response that the node may have just sent time to reach its client.
         if self.recording.may_have_answered() {
             thread::sleep(SYNC_TIME / 2);
         }
@@ -127,7 +132,8 @@ impl NodeCall<'_> {
         self.recording
             .save(id, &file.proc_link(), offset..offset + bytes.len() as u64);
 
-        // The limit would not apply to the harness, so the node makes such a write itself.
+        // The node's file size limit would not apply to the harness, so the node makes a write
+        // beyond that limit itself.
         let room = self.call.file_size_limit().saturating_sub(offset);
         let mut result = None;
         if bytes.len() as u64 > room {
@@ -147,6 +153,7 @@ impl NodeCall<'_> {
         let size = bytes.len() as u64;
         let text = format!("write {size} bytes at {offset} of {name}");
         self.recording.add_call(self.node, text, Some(time));
+        // With a result, the harness has performed the write. Otherwise the node is about to.
         if result.is_some() {
             self.recording.add_pages(id, offset, &bytes);
         } else {
@@ -159,6 +166,7 @@ impl NodeCall<'_> {
             self.recording.sync(Some(id), offset..offset + size, began);
         }
 
+        // The node will append by itself. `end` waits for that, to keep appends in order.
         if result.is_none() && self.recording.size(id) > size_before {
             self.growing = Some(GrowingFile {
                 file: File::open(file.proc_link()).ok()?,
@@ -168,7 +176,8 @@ impl NodeCall<'_> {
         result.map(reply_with)
     }
 
-    /// The power fails during this call. If it is a write, its beginning may reach the disk.
+    /// Records that the power fails during this call. If the call is a write, its beginning may
+    /// reach the disk.
     pub fn record_torn_write(&mut self) -> Option<()> {
         let write = NodeWrite::read(self.call)?;
         let id = self.find_open()?;
@@ -190,8 +199,8 @@ impl NodeCall<'_> {
 }
 
 impl SystemCall {
-    /// A duplicate of the descriptor in the first argument, which shares its flags and position.
-    /// Some containers forbid `pidfd_getfd`.
+    /// Returns a duplicate of the descriptor in the first argument, which shares its flags and
+    /// position. This can fail, because some containers forbid `pidfd_getfd`.
     fn borrow_descriptor(self) -> Option<File> {
         let process = c_long::from(self.whole_process()?);
         let own = |number: c_long| {
@@ -221,7 +230,7 @@ impl SystemCall {
 
     fn file_size_limit(self) -> u64 {
         let line = proc_field(self.process, "limits", "Max file size");
-        // The word `unlimited` is no number.
+        // The word `unlimited` does not parse, which means no limit.
         let limit = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
         limit.unwrap_or(u64::MAX)
     }

@@ -1,4 +1,5 @@
-//! Changes real files into a disk of their account, which lacks most of their pages.
+//! Changes the real files in place, so that they match a disk that the node's account allows. The
+//! files cannot be written from scratch, because the account lacks most of their pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
@@ -10,16 +11,18 @@ use crate::disk::calls::PAGE;
 use crate::disk::crash::image::{DiskImage, Inode, InodeId};
 use crate::disk::crash::{Recording, attributes};
 
-/// The folder in which files wait for their earlier names.
+/// A temporary folder that holds a link to each file until the file has its earlier name back.
 const WAITING_ROOM: &str = ".tribunal-power-failure";
 
 impl Recording {
+    /// Restores the content of the real files to that of `disk`, and then their names.
     pub(super) fn put_in_place(&mut self, disk: &DiskImage) -> io::Result<()> {
         let saved = std::mem::take(&mut self.account().saved);
         let before = BTreeMap::from_iter(self.latest.list(&self.folders));
         let after = BTreeMap::from_iter(disk.list(&self.folders));
 
-        // A file that has left the data folder may still be a link to one of these.
+        // Skip files that `disk` does not have. A file that has left the data folder may still be a
+        // hard link to one of them.
         let kept = BTreeSet::from_iter(after.values());
         for (path, id) in before.iter().filter(|(_, id)| kept.contains(id)) {
             let inode = &disk.inodes[*id];
@@ -64,7 +67,8 @@ fn restore_names(
     let mut missing = Vec::from_iter(after.clone());
     missing.retain(|(path, _)| is_changed(path));
 
-    // A file that still exists must keep a name, because only it has all its pages.
+    // A file that still exists must keep a name throughout, because only the real file has all its
+    // pages.
     fs::create_dir(waiting_room)?;
     let mut wanted = BTreeSet::from_iter(missing.iter().map(|(_, id)| *id));
     let mut waiting = BTreeMap::new();
@@ -76,6 +80,7 @@ fn restore_names(
         }
     }
 
+    // Remove in reverse order, so that the content of a folder goes before the folder.
     for (path, id) in before.iter().rev().filter(|(path, _)| is_changed(path)) {
         if disk.inodes[*id].is_folder() {
             fs::remove_dir_all(path)?;
