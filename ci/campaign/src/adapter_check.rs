@@ -1,5 +1,5 @@
-//! A short run that tests the description of a system and its driver, but
-//! not the system. The first failing step is a usage error that says where to correct it.
+//! A short run that tests the description of a system and its driver, but not the system itself.
+//! The first step that fails becomes a usage error, which says what to correct.
 
 mod answers;
 mod faults;
@@ -38,14 +38,15 @@ use self::faults::{check_damage, check_stop, try_fault};
 use self::operations::{check_operations, try_own_check};
 use super::block_on;
 
-/// Short next to the start of a node, whose time the steps report.
+/// The interval between polls. It is short compared with the start of a node, whose time the steps
+/// report.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Debug, Serialize)]
 pub struct AdapterStep {
     pub name: &'static str,
     pub about: String,
-    /// Suggests an improvement if nothing is wrong.
+    /// A suggested improvement, although the step succeeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
@@ -74,7 +75,7 @@ impl StepResult {
     }
 }
 
-/// Receives the name of a step, and what it found.
+/// A callback that receives the name of a step and its result.
 type OnStep<'a> = dyn FnMut(&'static str, StepResult) -> anyhow::Result<()> + Send + 'a;
 
 /// Runs all steps, and passes each one to `on_step` when it has succeeded.
@@ -166,7 +167,7 @@ async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResu
     };
 
     let about = format!("{nodes} ready{done} after {served}");
-    // Each service has had a step of its own.
+    // Each service's own step has already named its program.
     if plan.system.info.stack().is_some() {
         return StepResult::without_note(about);
     }
@@ -231,7 +232,8 @@ async fn check_faults(
     Ok(())
 }
 
-/// Only the command is tried. States that differ may be the system's mistake, which a run reports.
+/// Checks only that the `digest` command works. States that differ may be the system's mistake,
+/// which a run reports.
 async fn check_digest(plan: &Plan, run: &RunState) -> anyhow::Result<StepResult> {
     if let Err(failure) = printed_states::try_commands(run, plan.load.settle).await {
         refuse!(
@@ -245,7 +247,8 @@ async fn check_digest(plan: &Plan, run: &RunState) -> anyhow::Result<StepResult>
     ))
 }
 
-/// Waits for a leader, if the system has one. If none leads in time, its troubles say why.
+/// Waits for a leader, if the system has one. If no node leads in time, the system's `troubles` say
+/// why.
 async fn await_leader(cluster: &LiveCluster) {
     let system = &cluster.run.system;
     let deadline = Instant::now() + system.patience().start;
@@ -264,6 +267,8 @@ async fn check_driver(
     cluster: &LiveCluster,
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
+    // Check the responses before reporting a failed operation, since wrong responses may be its
+    // cause.
     let operations = check_operations(plan, &cluster.run).await;
     let answers = judge_answers(plan, folder).await?;
 
@@ -278,7 +283,7 @@ async fn check_driver(
     services::check_each(plan, cluster, FaultKind::Pause, report).await
 }
 
-/// Names the operations that only the description or only the workload knows.
+/// Returns a note on the operations that only the description or only the workload knows.
 fn note_unknown_operations(plan: &Plan, run: &RunState) -> Option<String> {
     let mut unknown = plan.system.unknown_operations();
     unknown.extend(notes::unused_operations(plan.load.workload, &run.meter()));
@@ -288,7 +293,8 @@ fn note_unknown_operations(plan: &Plan, run: &RunState) -> Option<String> {
     Some(unknown.join("; "))
 }
 
-/// A port without a listener. Clients could not reach it through a proxy.
+/// Returns a note on a node's port that has no listener. Clients could not reach that port through
+/// a proxy.
 async fn find_closed_port(run: &RunState, plan: &NodePlan) -> Option<String> {
     if run.system.is_elsewhere() {
         return None;

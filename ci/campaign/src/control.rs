@@ -1,4 +1,5 @@
-//! Starts the fresh system of a [control](tribunal_record::control), after that of the run is gone.
+//! Runs a [control](tribunal_record::control): repeats part of a run on a fresh system without
+//! faults, after the run's own system is gone.
 
 use std::sync::Arc;
 
@@ -24,12 +25,13 @@ pub struct Control<'a> {
     /// The folder of the run.
     pub folder: &'a RunFolder,
     pub progress: &'a Arc<RunProgress>,
-    /// Whether the system of the run keeps its names and ports.
+    /// True if the run's own system stays up, and so keeps its names and ports.
     pub is_left_running: bool,
 }
 
 impl Control<'_> {
-    /// `None` if no verdict depends on it. An error in it never loses the run.
+    /// Runs the control, or returns `None` if no verdict depends on it. An error in the control
+    /// becomes an outcome, so the run is never lost.
     pub async fn run_if_needed(
         &self,
         interrupt: &mut Interrupt,
@@ -75,7 +77,7 @@ impl Control<'_> {
         std::fs::create_dir(&path)?;
         let folder = RunFolder::open(&path)?;
 
-        // The nodes get the same clocks and disks, and so the same speed.
+        // With the run's schedule, the nodes get the same clocks and disks, and so the same speed.
         let schedule = &self.record.schedule;
         let start = ClusterStart {
             plan,

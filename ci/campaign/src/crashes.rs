@@ -55,7 +55,8 @@ use self::setup::{CrashSetup, TimeBudget, enter_network, resolve};
 use self::status::StatusLine;
 use self::trial::{TrialCluster, TrialDisk};
 
-/// Without `--for`, the search ends after this time, once each crash point has had a disk.
+/// The usual length of a search. Without `--for`, the search ends after this time, once each crash
+/// point has had a disk.
 const USUAL_TIME: Time = Time(Duration::from_secs(90));
 
 /// The size of the recording, and of the search through its crashes.
@@ -66,18 +67,18 @@ pub struct SearchOptions {
     pub targets: Vec<String>,
     /// The time after which everything ends, even if crash points are left.
     pub limit: Option<Time>,
-    /// Whether the search ends at the first violation, or when each crash point has had a disk.
+    /// True if the search ends at the first violation, or when each crash point has had a disk.
     pub is_one_round: bool,
-    /// Whether recoveries and the first start are left alone.
+    /// True if only the workload is crashed, and not recoveries or the first start.
     pub is_workload_only: bool,
-    /// The number of disks that are tried at once, unless the machine decides.
+    /// The number of disks that are tried at once. `None` chooses it from the host's cores.
     pub jobs: Option<u8>,
-    /// Whether the disk of each violation is kept.
+    /// True if the disk of each violation is kept.
     pub keeps_disks: bool,
 }
 
 impl SearchOptions {
-    /// The time after which a violation, or a disk for each crash point, ends the search.
+    /// Returns the time after which a violation, or a disk for each crash point, ends the search.
     fn enough(&self) -> Duration {
         if self.is_one_round {
             return Duration::ZERO;
@@ -85,7 +86,7 @@ impl SearchOptions {
         self.limit.unwrap_or(USUAL_TIME).0
     }
 
-    /// The end of the search, for the status line.
+    /// Describes when the search ends, for the status line.
     fn describe_end(&self) -> String {
         match self.limit {
             _ if self.is_one_round => "; ends after all points".to_owned(),
@@ -144,7 +145,8 @@ impl TrialCluster {
         let end = options.describe_end();
         let status = StatusLine::start(began, "restarting with nothing lost".to_owned(), end);
 
-        // If the nodes cannot recover from this disk, the losses on all others prove nothing.
+        // First restart with nothing lost. If the nodes cannot recover from that disk, the losses
+        // on all others prove nothing.
         let intact_began = Instant::now();
         runtime.block_on(self.try_intact_disk(run, &mut report))?;
         if report.verdict() == Conclusion::Valid {
@@ -171,6 +173,7 @@ impl TrialCluster {
         }
         drop(status);
 
+        // Confirm each violation with another start on the same disk.
         let text = "starting again on the disks with violations".to_owned();
         let _status = StatusLine::start(began, text, String::new());
         for case in std::mem::take(&mut report.cases) {
@@ -182,8 +185,8 @@ impl TrialCluster {
         Ok(report)
     }
 
-    /// Whether the workload or the cluster has a set-up. Nothing would repeat it after a crash of
-    /// the first start.
+    /// Returns whether the workload or the cluster has a set-up. Nothing would repeat the set-up
+    /// after a crash of the first start.
     fn needs_set_up(&self) -> bool {
         let run = &self.running.live.run;
         let has_commands = self.plan.system.info.services().any(|service| {
@@ -197,6 +200,7 @@ impl TrialCluster {
         run.workload().set_up().is_some() || has_commands
     }
 
+    /// Restarts the nodes on the disk that has lost nothing, and adds any failure to the report.
     async fn try_intact_disk(
         &mut self,
         run: &RecordedRun,
@@ -208,7 +212,8 @@ impl TrialCluster {
             ..run.trial_disk(&intact)
         };
         let Some(restart) = self.restart_on(&disk).await? else {
-            // After the deadline, the search only counts what is left.
+            // Only a signal makes the verdict unknown. After the deadline, the search still counts
+            // the disks that are left.
             if self.interrupt.is_signalled() {
                 report.unknown = Some("interrupted".to_owned());
             }
@@ -226,6 +231,7 @@ impl TrialCluster {
 
     fn job_count(&self, options: &SearchOptions) -> JobCount {
         let clusters = match options.jobs {
+            // Several clusters at once each need a private machine.
             _ if self.machine.is_none() => 1,
             Some(jobs) => jobs.into(),
             None => {

@@ -1,5 +1,5 @@
-//! The runs of a file whose scenarios ask for fresh nodes: one for each such round, and one for each
-//! stretch of other scenarios.
+//! Splits a campaign into several runs if its scenarios ask for fresh nodes: one run for each round
+//! of such a scenario, and one for each sequence of other scenarios.
 //!
 //! New nodes have none of the earlier writes, so they need a history of their own.
 
@@ -15,10 +15,11 @@ use tribunal_scripts::playlist::RoundCount;
 use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::exit::Conclusion;
 
+/// The progress through those runs. A *pass* goes through all scripts once.
 pub struct FreshRuns<'a> {
     plan: &'a Plan,
     playlist: &'a Playlist,
-    /// The scripts that this pass has left, in the groups that share their nodes.
+    /// The scripts that are left in this pass, in groups that share their nodes.
     groups: VecDeque<&'a [Script]>,
     count: RoundCount,
     finished_passes: u32,
@@ -29,7 +30,7 @@ pub struct FreshRuns<'a> {
 }
 
 impl<'a> FreshRuns<'a> {
-    /// `None` if one run has all rounds.
+    /// Returns `None` if no scenario needs fresh nodes, so that one run has all rounds.
     pub fn of(plan: &'a Plan) -> Option<FreshRuns<'a>> {
         let playlist = plan
             .faults
@@ -48,6 +49,7 @@ impl<'a> FreshRuns<'a> {
         })
     }
 
+    /// Returns the plan of the next run, or `None` if all passes are done or the time is up.
     pub fn next_plan(&self, elapsed: Duration) -> Option<Plan> {
         let time = self.plan.time;
         let has_all_passes = time.can_grow && self.finished_passes >= self.playlist.repeat.max(1);
@@ -68,7 +70,7 @@ impl<'a> FreshRuns<'a> {
         Some(plan)
     }
 
-    /// Returns whether this run decides the verdict of all.
+    /// Counts a finished run. Returns whether it decides the verdict of all runs.
     pub fn add(&mut self, report: &RunReport, elapsed: Duration) -> bool {
         let met = count_met(&report.rounds);
         self.runs += 1;
@@ -84,6 +86,7 @@ impl<'a> FreshRuns<'a> {
 
         let script = &self.groups[0][0];
         let is_missed = script.is_fresh && report.rounds.iter().any(|it| it.missed_step.is_some());
+        // A fresh round that only missed a step is tried again. Any other problem is decisive.
         if report.verdict != Conclusion::Valid && !(is_missed && lacks_only_steps(report)) {
             return true;
         }
@@ -115,8 +118,9 @@ impl<'a> FreshRuns<'a> {
         }
     }
 
-    /// Lets the report of one run stand for all.
+    /// Adds the results of all other runs to the report of the run that is kept.
     pub fn sum_up(self, report: &mut RunReport, is_interrupted: bool) {
+        // The sums include this report's own rounds.
         let met = count_met(&report.rounds);
         report.earlier_rounds = EarlierRounds {
             met: self.rounds.met - met as u32,
@@ -153,7 +157,8 @@ fn groups_of(playlist: &Playlist) -> VecDeque<&[Script]> {
         .collect()
 }
 
-/// Whether no checker has seen anything that another round could hide.
+/// Returns whether the run's only problems are unreached steps or nothing to check, so that another
+/// round would hide no finding.
 fn lacks_only_steps(report: &RunReport) -> bool {
     let mut doubts = report
         .checks

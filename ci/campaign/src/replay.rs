@@ -1,4 +1,5 @@
-//! The runs with which `replay` tries to bring a failure back. They end at the first violation.
+//! Plans the runs with which `replay` tries to reproduce a failure. They end at the first
+//! violation. A *suspect* is a script that may have caused the failure.
 //!
 //! The likeliest suspect gets 20 rounds: more if they take less than 20 s, and fewer if they take more
 //! than 2 minutes. Up to two other suspects follow. A second run then plays all scenarios of the failed
@@ -13,27 +14,29 @@ use tribunal_scripts::{Playlist, Script};
 use crate::shrink::candidates::scripts_of;
 use crate::suspects::{FailedScripts, Suspect, usual_time};
 
-/// With the right roles, the rarest textbook bugs show in one round of five. So many rounds miss those
-/// once in a hundred times.
+/// The usual number of rounds for the likeliest suspect. With the right roles, the rarest textbook
+/// bugs show in one round of five. This many rounds miss them once in a hundred times.
 const USUAL_ROUNDS: u32 = 20;
 
-/// A quick script fills this time, because a crash must hit a short moment.
+/// The time that a quick script is repeated for, because a crash must hit a short window.
 const LOOP_TIME_MIN: Duration = Duration::from_secs(20);
 
-/// A slow script gets fewer rounds, so that a fixed system has its answer within minutes.
+/// The time beyond which a slow script gets fewer rounds, so that a fixed system has its verdict
+/// within minutes.
 const LOOP_TIME_MAX: Duration = Duration::from_secs(120);
 const ROUNDS_MIN: u32 = 3;
 
-/// A list that a failure has ended early is short, and gets more passes than that of a whole run.
+/// The time that the whole list of scripts is repeated for. A list that a failure ended early is
+/// short, and so gets more passes.
 const WHOLE_LIST_TIME: Duration = Duration::from_secs(60);
 const PASSES_MAX: u32 = 10;
 
-/// Where rounds do not help, a run is repeated on new nodes, at most so often.
+/// The most repetitions of a run on new nodes, for failures where more rounds do not help.
 const WHOLE_RUNS_MAX: usize = 5;
 
 pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>> {
     let suspects = match &plan.faults.playlist {
-        // `shrink` has given it enough rounds.
+        // `shrink` has already given this playlist enough rounds.
         Some(playlist)
             if playlist.failed.is_some()
                 && playlist.scripts.iter().all(Script::can_be_repeated) =>
@@ -44,6 +47,7 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
         // The replay of a timed schedule has exactly its faults.
         None => Vec::new(),
     };
+    // Without a suspect, repeat the whole run as often as fits into the time.
     if suspects.is_empty() {
         let fitting = LOOP_TIME_MAX.as_secs_f64() / failure.seconds.unwrap_or(f64::INFINITY);
         let count = (fitting.ceil() as usize).clamp(1, WHOLE_RUNS_MAX);
@@ -60,7 +64,8 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
     Ok(vec![first, repeat_whole_list(plan, failure)])
 }
 
-/// An earlier script may have prepared the failure, and only on some of its nodes.
+/// Returns a plan that repeats all scripts. An earlier script may have prepared the failure, and
+/// only on some of its nodes.
 fn repeat_whole_list(plan: &Plan, failure: &SavedReport) -> Plan {
     let mut whole = plan.clone();
     if let Some(list) = &mut whole.faults.playlist
@@ -75,7 +80,8 @@ fn repeat_whole_list(plan: &Plan, failure: &SavedReport) -> Plan {
     whole
 }
 
-/// One run with the scripts of the first and the last of these, for a series that counts its failures.
+/// Returns one run with the scripts of the first and the last of `runs`, for a series that counts
+/// its failures.
 pub fn join_runs(runs: &[Plan]) -> Plan {
     let (first, last) = (&runs[0], &runs[runs.len() - 1]);
     if first == last {
@@ -85,7 +91,8 @@ pub fn join_runs(runs: &[Plan]) -> Plan {
     last.with_playlist(Playlist::new(scripts), None)
 }
 
-/// Only the likeliest suspect decides whether the replay has reached its goal.
+/// Returns a suspect's script with its number of rounds. Only the likeliest suspect, of rank 0,
+/// decides whether the replay has reached its goal.
 fn loop_of((rank, suspect): (usize, &Suspect)) -> Script {
     let mut script = suspect.script.clone();
     script.rounds = suspect.rounds_in(LOOP_TIME_MIN).max(ROUNDS_MIN);
@@ -105,7 +112,7 @@ mod tests {
 
     use super::*;
 
-    /// The scripts of each run, after a failure in the second of two rounds.
+    /// Returns the scripts of each run, after a failure in the second of two rounds.
     fn planned(failed: Value, missed_step: Value) -> Vec<String> {
         let plan = json!({"system": "raft", "failed": failed, "scenario": [
             {"name": "random", "optional": true, "drawn": true, "steps": ["kill n2 --for 0s --at 0s"]},

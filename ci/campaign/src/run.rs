@@ -1,4 +1,5 @@
-//! One run in its four steps: plan, cluster, conduct, judge.
+//! Carries out one run in four steps: resolve the plan, start the cluster, conduct the load and
+//! faults, and check the record.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -27,7 +28,7 @@ use tribunal_terminal::interrupt::Interrupt;
 use crate::control::Control;
 use crate::fresh::FreshRuns;
 
-/// A run that has been judged. Its verdict is not in its folder yet.
+/// A run that has been checked. Its verdict has not been written to its folder yet.
 pub struct FinishedRun {
     pub report: RunReport,
     pub folder: RunFolder,
@@ -36,12 +37,12 @@ pub struct FinishedRun {
     pub running: Option<RunningCluster>,
 }
 
-/// Where the faults of a run come from.
+/// The source of a run's faults.
 pub enum FaultSource<'a> {
     /// The plan's seed, or its file.
     Plan,
     Schedule(Schedule),
-    /// The user, who is told when the system is up.
+    /// The user, who is notified when the system is up.
     User(Announce<'a>),
 }
 
@@ -67,7 +68,8 @@ pub async fn run(
         .await;
     };
 
-    // A mistake in a later scenario is refused before the first node starts, too.
+    // Check the whole plan here, so that a mistake in a later scenario is also refused before the
+    // first node starts.
     let schedule = plan.load_schedule()?;
     plan.check_support(&*tribunal_cluster::open_adapter(plan)?, &schedule)?;
 
@@ -87,7 +89,8 @@ pub async fn run(
         );
         let finished = Box::pin(running).await?;
 
-        // A round that did not count says less than one that has passed.
+        // Keep the run that decides the verdict. Otherwise keep the latest, but never replace a run
+        // that passed with one whose round did not count.
         let is_decided = runs.add(&finished.report, began.elapsed());
         let has_pass = kept
             .as_ref()
@@ -130,7 +133,7 @@ async fn run_once(
     plan.check_support(&*adapter, &schedule)?;
     let tests = plan.find_tests()?;
     let folder = create_folder(out, plan, &schedule)?;
-    // A request that comes during the start waits for it.
+    // Open the socket early, so that a request during the start waits for the cluster.
     let socket = announce.map(|_| ControlSocket::open(&folder)).transpose()?;
 
     let progress = Arc::new(progress);
@@ -210,7 +213,7 @@ async fn run_once(
 fn create_folder(out: &Path, plan: &Plan, schedule: &Schedule) -> anyhow::Result<RunFolder> {
     let folder = RunFolder::create(out, plan)?;
     match plan.faults.playlist {
-        // Its faults are only examples.
+        // The schedule of a playlist only has examples of faults, so it is not saved.
         Some(_) => folder.save_plan(plan, &Schedule::default())?,
         None => folder.save_plan(plan, schedule)?,
     }
@@ -220,8 +223,8 @@ fn create_folder(out: &Path, plan: &Plan, schedule: &Schedule) -> anyhow::Result
     Ok(folder)
 }
 
-/// Fails if the run lost its folder, or ran out of disk space or of open files. Its record would say
-/// nothing about the system then.
+/// Conducts the run. Fails if the run lost its folder, or ran out of disk space or of open files,
+/// since its record would then say nothing about the system.
 async fn watch_resources<'a>(
     conducting: impl Future<Output = anyhow::Result<Conductor<'a>>>,
     folder: &RunFolder,

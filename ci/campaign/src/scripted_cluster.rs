@@ -1,4 +1,5 @@
-//! The processes that follow a path, and the messages between them.
+//! Runs real node processes along a *path* from the model checker, and carries the messages between
+//! them.
 //!
 //! Each process receives the events of its node in the order of the path. After each event, its state,
 //! its disk and its outputs must have the fingerprints that the model checker computed.
@@ -39,7 +40,7 @@ pub struct SentMessage {
     message: String,
     sent: usize,
     pub arrived: Option<usize>,
-    /// Whether it arrived before.
+    /// True if this is a duplicate of a message that has arrived before.
     copy: bool,
     #[serde(skip)]
     id: Fingerprint,
@@ -76,7 +77,7 @@ pub struct ScriptedCluster {
     pub taken: Vec<Option<Transition>>,
     /// The number of the current step.
     step: usize,
-    /// Whether the path has ended at a free choice, and a process has gone on with the first case.
+    /// True if the path has ended at a free choice, and a process has gone on with the first case.
     is_ahead: bool,
 }
 
@@ -113,7 +114,7 @@ impl ScriptedCluster {
         Ok(())
     }
 
-    /// Takes the steps of the script that it has not taken yet.
+    /// Takes the steps of the script that the cluster has not taken yet.
     pub fn follow(&mut self, script: &Script) -> anyhow::Result<()> {
         for turn in &script.steps[self.taken.len()..] {
             self.step += 1;
@@ -140,6 +141,7 @@ impl ScriptedCluster {
         turn: &Transition,
         later: impl Iterator<Item = &'a Transition>,
     ) -> anyhow::Result<()> {
+        // A choice has already been sent together with the event before it.
         if turn.event.chosen_case().is_some() {
             return Ok(());
         }
@@ -156,6 +158,7 @@ impl ScriptedCluster {
 
         let ScriptedReply { result, is_ahead } = reply?;
         self.is_ahead |= is_ahead;
+        // A process that is ahead of the path cannot be compared with it.
         let difference = find_difference(turn, &result).filter(|_| !is_ahead);
         self.add_sent(turn.node, result.left);
         match difference {
@@ -164,7 +167,8 @@ impl ScriptedCluster {
         }
     }
 
-    /// Does what the host does before a turn, and returns the input if the process gets one.
+    /// Does the host's part before a turn, such as a start or a delivery. Returns the input, if the
+    /// process gets one.
     fn prepare_input(&mut self, turn: &Transition) -> anyhow::Result<Option<ScriptedInput>> {
         let node = turn.node;
         let mut input = ScriptedInput {
@@ -187,7 +191,7 @@ impl ScriptedCluster {
             }
             Event::Crash { damaged, .. } => {
                 self.send(input.clone(), Vec::new())?;
-                // The process is killed where it stands.
+                // Dropping the process kills it at once.
                 drop(self.processes.remove(&node));
                 if *damaged {
                     self.damage(node)?;
@@ -232,7 +236,8 @@ impl ScriptedCluster {
         }
     }
 
-    /// Takes a message from the network, unless a copy stays.
+    /// Takes a message from the network, and returns its bytes. With `copy`, a duplicate stays
+    /// there.
     fn deliver(&mut self, from: NodeId, id: Fingerprint, copy: bool) -> anyhow::Result<Vec<u8>> {
         let is_it = |it: &&mut SentMessage| it.from == from && it.id == id && it.arrived.is_none();
         let found = self.sent.iter_mut().find(is_it);
@@ -309,6 +314,7 @@ impl ScriptedCluster {
         Ok(())
     }
 
+    /// Counts the sent messages by their first word, without duplicates.
     pub fn count_kinds(&self) -> BTreeMap<String, usize> {
         let mut kinds = BTreeMap::new();
         for message in self.sent.iter().filter(|it| !it.copy) {
@@ -320,7 +326,7 @@ impl ScriptedCluster {
     }
 }
 
-/// A turn together with the free choices that its node makes next, and their cases.
+/// Merges a turn with the free choices that its node makes next. Also returns the chosen cases.
 fn with_choices<'a>(
     turn: &Transition,
     later: impl Iterator<Item = &'a Transition>,
@@ -337,7 +343,7 @@ fn with_choices<'a>(
     (whole, chosen)
 }
 
-/// The first way in which the result of a turn differs from the path.
+/// Describes the first way in which the result of a turn differs from the path.
 fn find_difference(turn: &Transition, result: &ScriptedResult) -> Option<&'static str> {
     let outputs = result.left.iter().map(|output| &output.id);
     if Some(result.state) != turn.state {
@@ -351,13 +357,15 @@ fn find_difference(turn: &Transition, result: &ScriptedResult) -> Option<&'stati
     }
 }
 
-/// Processes that follow one script after another. Their data is removed when they end.
+/// Returns a function that moves real processes along one script after another. Their data is
+/// removed when they end.
 pub fn follow_scripts(system: &dyn System, bug: Option<String>) -> anyhow::Result<ScriptFollower> {
     let folder = tempfile::Builder::new().prefix("tribunal-").tempdir()?;
     let mut running = (ScriptedCluster::new(system, bug, folder.path())?, folder);
     Ok(Box::new(move |script| {
         let (cluster, folder) = &mut running;
         let differs = cluster.move_to_end(script).err();
+        // After a difference, the next script starts with new processes.
         if differs.is_some() {
             cluster.processes.clear();
         }

@@ -1,4 +1,5 @@
-//! The scripts of a failed run, and those among them that may have caused the failure.
+//! Finds the scripts of a failed run, and the *suspects* among them that may have caused the
+//! failure. `replay` and `shrink` try the suspects first.
 
 use std::time::Duration;
 
@@ -14,29 +15,30 @@ use tribunal_terminal::exit::Conclusion;
 
 use crate::shrink::candidates::remove_idle_steps;
 
-/// The whole list is a better try than a fourth guess.
+/// The most suspects. The whole list of scripts is a better try than a fourth guess.
 pub const SUSPECTS_MAX: usize = 3;
 
-/// The calm before a round, and the check after it, on a small system.
+/// The time for the calm before a round and the check after it, on a small system.
 pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 
-/// A run gives a snapshot a few seconds, and goes on. A round that must count gives it this time.
+/// The time that a suspect's fault waits for a rare call, such as that of a snapshot. An ordinary
+/// run waits a few seconds and goes on, but this round must count.
 const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
 
-/// The final reads, the stop and the check of a small cluster.
+/// The time for the final reads, the stop and the check of a small cluster.
 const END_OF_RUN: Duration = Duration::from_secs(2);
 
-/// About one election.
+/// The time assumed for a wait that succeeds: about one election.
 const USUAL_WAIT_MS: u64 = 2000;
 
 pub struct FailedScripts {
     pub all: Vec<Script>,
-    /// The likeliest comes first.
+    /// The suspects, the likeliest first.
     pub suspects: Vec<Suspect>,
 }
 
 pub struct Suspect {
-    /// One round, which must count.
+    /// The script, reduced to one round that must count.
     pub script: Script,
     pub round_time: Duration,
     pub began_ms: u64,
@@ -52,7 +54,8 @@ impl FailedScripts {
             None => FailedScripts::of_schedule(plan, report)?,
         };
 
-        // Users and drills mean the nodes that they name, but a generator has only drawn them.
+        // Replace randomly chosen nodes with their roles. Users and drills mean the nodes that they
+        // name, so those stay.
         for suspect in &mut found.suspects {
             if suspect.script.has_drawn_nodes && plan.system.info.stack().is_none() {
                 suspect.cast_in_roles(plan, report);
@@ -66,8 +69,9 @@ impl FailedScripts {
         Ok(found)
     }
 
-    /// A round may need the commands of an earlier one, or fail only because it repeats its own. So none
-    /// is tried alone, or more often.
+    /// Returns the scripts exactly as they were played, without suspects. A round may need the
+    /// commands of an earlier one, or fail only because it repeats its own. So none is tried by
+    /// itself, or more often.
     fn as_played(scripts: &[Script], report: &SavedReport) -> FailedScripts {
         let mut all = Vec::new();
         for rounds in report
@@ -89,6 +93,7 @@ impl FailedScripts {
         }
     }
 
+    /// Takes the suspects from the rounds that the report blames.
     fn of_rounds(scripts: &[Script], plan: &Plan, report: &SavedReport) -> FailedScripts {
         let mut found = FailedScripts {
             all: scripts.to_vec(),
@@ -108,7 +113,8 @@ impl FailedScripts {
                 continue;
             };
 
-            // A fixed system can meet the waits that this one has met, so the likeliest script must.
+            // A fixed system can meet the waits that this system has met, so the likeliest script
+            // must meet them.
             let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
             if own_rounds.any(RoundReport::is_met) {
                 found.all[round.script - 1].is_optional &= !found.suspects.is_empty();
@@ -130,6 +136,8 @@ impl FailedScripts {
         found
     }
 
+    /// Splits a timed schedule into scripts, and takes the suspects from the faults near the
+    /// violation.
     fn of_schedule(plan: &Plan, report: &SavedReport) -> anyhow::Result<FailedScripts> {
         let schedule = plan.load_schedule()?;
         let load = report.load_time().unwrap_or(plan.time.length.0);
@@ -153,7 +161,7 @@ impl FailedScripts {
             whole.steps.push(Step::Sleep(load));
             found.all = vec![whole];
         }
-        // Only liveness is checked under the last fault.
+        // Keep the last fault only for an outage, since only liveness is checked under it.
         let last = schedule.last.filter(|_| is_outage(report));
         found.all.extend(last.as_ref().map(minority_down));
 
@@ -188,6 +196,8 @@ impl Suspect {
         time.div_duration_f64(self.round_time) as u32
     }
 
+    /// Rewrites the script to name nodes by their roles, going by the leader at the time of the
+    /// round.
     fn cast_in_roles(&mut self, plan: &Plan, report: &SavedReport) {
         let leaders = report.leaders.iter();
         let earlier = leaders.filter(|it| it.from_ms <= self.began_ms);
@@ -201,7 +211,7 @@ impl Suspect {
     }
 }
 
-/// The time of a round that does not wait in vain.
+/// Returns the time that a round would take if it did not wait in vain.
 pub fn usual_time(round: &RoundReport) -> Duration {
     let last_began = round.steps.iter().filter_map(|it| it.from_ms).max();
     let mut until_ms = round.until_ms;
@@ -220,7 +230,8 @@ fn wait_longer_for_rare_calls(script: &mut Script) {
     }
 }
 
-/// The fix of a bug that needs a clock jump may be to read that clock no more.
+/// Makes clock faults, and the waits for their effect, optional. The fix of a bug that needs a
+/// clock jump may be to stop reading that clock.
 fn accept_unread_clocks(script: &mut Script) {
     let mut is_clock_latest = false;
     for step in &mut script.steps {
@@ -242,7 +253,8 @@ fn is_outage(report: &SavedReport) -> bool {
     first.is_some_and(|it| it.checker.as_deref() == Some(LIVENESS))
 }
 
-/// The failure did not need a fault that its round has skipped, and a replay may never have room for it.
+/// Removes the faults that the round skipped. The failure did not need them, and a replay may never
+/// have room for them.
 fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) {
     let count = script.steps.len();
     let mut reports = round.steps.iter();
@@ -257,7 +269,8 @@ fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) 
     }
 }
 
-/// The failure did not need a step that its round has not completed, so no later round must.
+/// Cuts off the steps that the round did not complete, or makes them optional. The failure did not
+/// need them, so no later round has to complete them.
 fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
     let begun = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
     if !round.cut_short {
@@ -275,7 +288,8 @@ fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) 
     }
 }
 
-/// Without checks between its faults, a schedule lets them wait for the rest of the load.
+/// Lets faults wait for their trigger points for the `rest` of the load, as they do in a schedule
+/// without checks between its faults.
 fn with_trigger_limit(mut script: Script, plan: &Plan, rest: Duration) -> Script {
     let faults = script.steps.iter_mut().filter_map(Step::fault_mut);
     for fault in faults.filter(|it| it.after.is_some() && !plan.is_paced()) {

@@ -1,5 +1,6 @@
-//! Checks the responses to one client at a time, without faults. If they are wrong, the driver is the
-//! likely reason, but it can be the system. Either way, a run would only find the same again.
+//! Checks the responses to one client at a time, without faults. If they are wrong, the likely
+//! cause is the driver, but it can be the system. Either way, a run would only find the same
+//! mistake.
 
 use std::path::Path;
 
@@ -15,7 +16,7 @@ use tribunal_workload::Judge;
 
 use super::StepResult;
 
-/// `None` if the workload has no checker of histories.
+/// Checks the history so far. Returns `None` if the workload has no checker of histories.
 pub async fn judge_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Option<Check>> {
     let Judge::History(checker) = plan.checks.judge else {
         return Ok(None);
@@ -23,8 +24,8 @@ pub async fn judge_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Op
     let checks = history::check(checker, plan, folder, Roles::default(), false).await?;
     let check = checks.consistency;
 
-    // An operation may never succeed only because the model and the system disagree on another, so this
-    // comes before all other errors.
+    // An operation may fail every time only because the model and the system disagree on another
+    // one. So this error comes before all others.
     if check.verdict == Conclusion::Invalid && plan.load.workload.has_own_operations() {
         refuse!(
             "the model and the system disagree without any fault, and with one client at a time, so \
@@ -70,6 +71,7 @@ pub fn accept_answers(check: Option<Check>, history: &Path) -> anyhow::Result<St
     )
 }
 
+/// Returns a successful step, with a note if there is a reason why the check was incomplete.
 fn undecided(about: String, why: Option<&str>) -> StepResult {
     let note = why.map(|why| format!("only a run can check them fully: {why}"));
     StepResult { about, note }

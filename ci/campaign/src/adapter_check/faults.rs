@@ -19,14 +19,14 @@ use tribunal_workload::ObjectKind;
 
 use super::{POLL_INTERVAL, StepResult};
 
-/// A client that waits longer than this may be blocked by another client's request to a paused node.
+/// The wait after which a client may be blocked by another client's request to a paused node.
 const BLOCKED_AFTER: Duration = Duration::from_millis(800);
 
-/// A node that resumes has handled the requests in its sockets well within this time.
+/// The time in which a resumed node easily handles the requests in its sockets.
 const LATE_WRITE_WITHIN: Duration = Duration::from_secs(1);
 
-/// Pauses the last of so many nodes. While the leader is paused, all clients may wait, so a note is
-/// dropped if the pause of another node does not repeat it.
+/// Pauses the node `last` of a service with this many `nodes`. While the leader is paused, all
+/// clients may wait. So a note is dropped if the pause of another node does not repeat it.
 pub async fn check_pauses(
     cluster: &LiveCluster,
     last: Node,
@@ -50,6 +50,7 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
     let mut client = connect_client(run, index).await;
 
     processes.pause(paused).await.map_err(to_usage)?;
+    // Send a write to the paused node, and at the same time a probe to the first node.
     let at_paused = async {
         let began = Instant::now();
         (client.invoke(&write).await, began.elapsed())
@@ -72,6 +73,7 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
     let about = format!("{node} was paused: `{f}` there {}", describe(&completion));
 
     let has_failed = matches!(completion, Completion::Fail(_));
+    // `fail` promises that the write never takes effect. Look for it after the resume.
     if has_failed
         && let Some(read) = read
         && await_value(run, &read, &write.value).await
@@ -83,7 +85,8 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
         );
     }
 
-    // Times prove nothing: a driver may wait for a login, and a node for its peer.
+    // Long waits give only a note, since they prove nothing: a driver may wait for a login, and a
+    // node for its peer.
     let has_given_up = has_failed && write_time > BLOCKED_AFTER / 4;
     // With a single node, all clients wait.
     let is_blocked = paused > 1 && probe_time > BLOCKED_AFTER;
@@ -106,7 +109,8 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
     Ok(StepResult { about, note })
 }
 
-/// A client that has logged in. Otherwise a pause would stop it before it sends its request.
+/// Returns a client that has logged in. Otherwise a pause would stop the client before it sends its
+/// request.
 async fn connect_client(run: &RunState, index: usize) -> Box<dyn Client> {
     let (_, mut client) = run.client(index);
     let probe = run.workload().probe();
@@ -115,11 +119,12 @@ async fn connect_client(run: &RunState, index: usize) -> Box<dyn Client> {
         return client;
     }
 
-    // That one may still be waiting, or may stay with the node to which it was redirected.
+    // Use a new client. The first may still be waiting, or may stay with the node to which it was
+    // redirected.
     run.client(index).1
 }
 
-/// Whether a read at any node returns this value soon, alone or within a set.
+/// Returns whether a read at any node soon returns this value, by itself or within a set.
 async fn await_value(run: &RunState, read: &Invocation, value: &Value) -> bool {
     let deadline = Instant::now() + LATE_WRITE_WITHIN;
     while Instant::now() < deadline {
@@ -152,7 +157,8 @@ pub async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<
     Ok(format!("{killed}; {recovery}"))
 }
 
-/// Says how long a restarted node took to serve or to be a standby, if it has come so far.
+/// Describes how long a restarted node took to serve or to become a standby. Returns an error if it
+/// is not that far yet.
 async fn describe_recovery(
     cluster: &LiveCluster,
     node: Node,
@@ -177,6 +183,7 @@ async fn describe_recovery(
     if !is_refusal || cluster.ready(node).await.is_err() {
         return Err((node, outcome));
     }
+    // The node is ready but refuses. That is fine for a shard, a standby or a follower.
     if serves_any_key(run, node).await {
         return Ok(format!(
             "it served its shard again {time} after its restart"
@@ -197,7 +204,7 @@ async fn describe_recovery(
     Err((node, outcome))
 }
 
-/// The key of the probe may belong to another shard.
+/// Returns whether the node serves any key. The key of the probe may belong to another shard.
 async fn serves_any_key(run: &RunState, node: Node) -> bool {
     let reads = run.workload().final_reads();
     for read in &reads {
@@ -240,6 +247,7 @@ pub fn check_damage(cluster: &LiveCluster, files: &[String]) -> StepResult {
     StepResult::without_note(format!("{} has {files}", nodes.join(", ")))
 }
 
+/// Installs and heals one of the manifest's own faults on a node, which must then respond again.
 pub async fn try_fault(
     cluster: &LiveCluster,
     fault: FaultKind,
@@ -258,6 +266,7 @@ pub async fn try_fault(
     Ok(format!("{name} installed and healed"))
 }
 
+/// Stops all nodes, and notes those that had to be killed.
 pub async fn check_stop(cluster: &LiveCluster) -> anyhow::Result<StepResult> {
     let began = Instant::now();
     let ends = cluster.stop_all().await;
@@ -295,7 +304,7 @@ pub fn to_usage(error: ProcessError) -> anyhow::Error {
     }
 }
 
-/// A write, and a read that shows whether it took effect, if the workload has one.
+/// Returns a write, and a read that shows whether it took effect, if the workload has one.
 fn choose_write(run: &RunState) -> (Invocation, Option<Invocation>) {
     // Other objects do not return values as they were written.
     if matches!(run.entry.object, ObjectKind::Keys | ObjectKind::Sets)
@@ -306,7 +315,7 @@ fn choose_write(run: &RunState) -> (Invocation, Option<Invocation>) {
     (some_write(run), None)
 }
 
-/// An operation that changes the state, if the workload has one.
+/// Returns an operation that changes the state, or the probe if the workload generates none.
 fn some_write(run: &RunState) -> Invocation {
     let mut workload = run.workload();
     let mut drawn = (0..100).map(|_| workload.next(0));

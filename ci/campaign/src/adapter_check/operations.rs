@@ -16,10 +16,10 @@ use tribunal_workload::{ObjectKind, Sizes};
 use super::StepResult;
 use super::texts::TextTally;
 
-/// So many operations are performed in any case.
+/// The number of operations that are always performed.
 const OPERATIONS_MIN: usize = 60;
 
-/// One operation of each kind must take effect among so many.
+/// The number of operations within which one of each kind must take effect.
 const OPERATIONS_MAX: usize = 400;
 
 /// The results of the operations so far.
@@ -35,16 +35,19 @@ struct OperationTally {
 
 impl OperationTally {
     fn is_complete(&self, count: usize, run: &RunState) -> bool {
-        // The user's clients need not draw every operation of their model.
+        // The user's clients need not generate every operation of their model, so the wait for them
+        // ends at `OPERATIONS_MAX`.
         let defined = run.entry.own.map_or(0, |own| own.operations().len());
         let is_enough =
             count >= OPERATIONS_MIN && self.succeeded.len() >= defined || count == OPERATIONS_MAX;
         is_enough && self.missing.is_empty()
     }
 
-    /// An eventual read that has no answer yet. No client draws one, but the driver must know it.
+    /// Returns an eventual read that has not succeeded yet. No client generates such reads, but the
+    /// driver must support them.
     fn untried_eventual_read(&self, count: usize, run: &RunState) -> Option<Invocation> {
-        // If it fails again and again, the other operations must still get their turns.
+        // Try it only at every second turn. If it keeps failing, the other operations must still
+        // get theirs.
         if count < OPERATIONS_MIN || count % 2 == 1 {
             return None;
         }
@@ -55,6 +58,7 @@ impl OperationTally {
     fn add(&mut self, run: &RunState, invocation: &Invocation, node: Node, done: &Completion) {
         let f = &invocation.f;
         collect_values(&mut self.written, &invocation.value);
+        // The user's own operations become due once a client has sent them.
         if run.entry.has_own_operations() && !self.succeeded.contains(f) {
             self.missing.insert(f.clone());
         }
@@ -71,7 +75,7 @@ impl OperationTally {
         }
     }
 
-    /// Refuses an answer with a value that no client wrote, if the object only stores values.
+    /// Refuses a response with a value that no client wrote, if the object only stores values.
     fn check_values(&self, plan: &Plan, f: &str, node: Node, read: &Value) -> anyhow::Result<()> {
         let stores = [ObjectKind::Keys, ObjectKind::Sets, ObjectKind::Queues];
         if !stores.contains(&plan.load.workload.object) {
@@ -135,10 +139,10 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
         texts.add(&invocation, &done);
         match &done {
             Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
-            // Its process may still be waiting, so a new one takes over.
+            // The client's process may still be waiting, so a new one takes over.
             Completion::Info(_) => clients[index] = run.client(index),
-            // Some workers only read, so those at followers must find the leader too. The number of a
-            // node is the position of the next one.
+            // Move on to the next node. Some workers only read, so those at followers must find the
+            // leader too. Nodes count from 1, so a node's number is the index of the next node.
             Completion::Fail(_) if may_be_follower(run, client.node()) => {
                 clients[index] = run.client(client.node().into());
             }
@@ -180,7 +184,7 @@ pub fn try_own_check(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Option<S
     }))
 }
 
-/// A value that was read but never written.
+/// Returns a value that was read but never written.
 fn find_unwritten(given: &BTreeSet<Value>, read: &Value) -> Option<Value> {
     match read {
         Value::Null => None,

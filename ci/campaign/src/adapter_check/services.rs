@@ -1,4 +1,5 @@
-//! The steps for each service: it is shown, paused and killed.
+//! The steps of the adapter check that are repeated for each service: its start is reported, and
+//! one of its nodes is paused and killed.
 //!
 //! The system may serve nothing while a service is away. It must only serve again afterwards.
 
@@ -70,7 +71,7 @@ pub async fn check_each(
             _ => restart_backend(cluster, node).await?,
         };
 
-        // The notes are advice for the author of a driver.
+        // The notes are advice for the author of a driver, so a built-in client gets none.
         let manifest = plan.system.info.manifest();
         if manifest.is_some_and(|it| it.says.client.speaks.is_some()) {
             result.note = None;
@@ -89,13 +90,14 @@ pub async fn check_each(
     Ok(())
 }
 
-/// The last node of the first service that has a fault of the manifest's own.
+/// Returns the last node of the first service that defines this fault in the manifest.
 pub fn find_node_with(plan: &Plan, fault: FaultKind) -> Option<Node> {
     let mut services = plan.system.info.services();
     let owner = services.find(|it| it.fault(fault.name()).is_some())?;
     Some(*owner.in_stack()?.nodes().end())
 }
 
+/// Pauses and resumes a node of a service without clients.
 async fn pause_backend(cluster: &LiveCluster, node: Node) -> anyhow::Result<StepResult> {
     let processes = cluster.processes();
     processes.pause(node).await.map_err(to_usage)?;
@@ -104,6 +106,7 @@ async fn pause_backend(cluster: &LiveCluster, node: Node) -> anyhow::Result<Step
     Ok(StepResult::without_note(about))
 }
 
+/// Kills and restarts a node of a service without clients.
 async fn restart_backend(cluster: &LiveCluster, node: Node) -> anyhow::Result<StepResult> {
     let processes = cluster.processes();
     processes.kill(node).await.map_err(to_usage)?;
@@ -112,14 +115,14 @@ async fn restart_backend(cluster: &LiveCluster, node: Node) -> anyhow::Result<St
     Ok(StepResult::without_note(about))
 }
 
-/// Says what a client sees while a node without clients is away. Any outcome is right.
+/// Describes what a client sees while a node without clients is away. Any outcome is acceptable.
 async fn describe_absence(cluster: &LiveCluster, node: Node, how: &str) -> String {
     let about = format!("{} was {how}", node_name(node));
     if cluster.run.entry.has_only_tests() {
         return about;
     }
 
-    // Other nodes may be standbys.
+    // Ask the leader, since other nodes may be standbys.
     let leader = cluster.leader().await.map(|leader| leader.node);
     let asked = leader
         .filter(|it| cluster.run.has_clients(*it))

@@ -1,4 +1,5 @@
-//! Counts the operations whose numbers the driver got as long texts.
+//! Counts the operations in which the driver got a long text in place of a number, as it does with
+//! `large-values`.
 //!
 //! Most values stay numbers, so every kind of operation can succeed although the system refuses all texts.
 
@@ -7,12 +8,12 @@ use tribunal_judge::large_values::describe_text;
 use tribunal_workload::{Padding, Sizes};
 
 pub struct TextTally {
-    /// `None` if all values stay numbers.
+    /// The rule that turns numbers into texts. `None` if all values stay numbers.
     padding: Option<Padding>,
-    /// The number of operations with a text, and of those that took effect.
+    /// The number of operations with a text, and the number that took effect.
     sent: usize,
     succeeded: usize,
-    /// The last of them that ended with an error, in words.
+    /// The last operation with a text that ended with an error, in words.
     last_failure: Option<String>,
 }
 
@@ -45,7 +46,7 @@ impl TextTally {
         }
     }
 
-    /// The end of the line about the operations.
+    /// Returns the end of the report's line about the operations.
     pub fn describe(&self) -> String {
         match self.sent {
             0 => String::new(),
@@ -53,7 +54,7 @@ impl TextTally {
         }
     }
 
-    /// `None` unless the system seems to take only numbers.
+    /// Returns a warning if the system seems to take only numbers.
     pub fn doubt(&self) -> Option<String> {
         let failure = self.last_failure.as_ref()?;
         if self.succeeded > 0 {

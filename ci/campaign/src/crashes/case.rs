@@ -1,4 +1,5 @@
-//! One violation with the crash that caused it, in words.
+//! A *case* of `tribunal crashes`: one violation together with the crash that caused it, and its
+//! description in the report.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -20,32 +21,35 @@ use super::histories::acknowledged_writes;
 use super::recorded_run::RecordedRun;
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
 
-/// How many calls and files the text shows for a crash, so that a case fits on a screen.
+/// The number of calls, and of files, that the text shows for a crash, so that a case fits on a
+/// screen.
 const CALLS_MAX: usize = 8;
 const FILES_MAX: usize = 5;
 
-/// A kill loses nothing, so its last calls say most.
+/// The number of last calls that are shown for a kill. A kill loses nothing, so these calls explain
+/// it best.
 const CALLS_OF_KILL: usize = 4;
 
-/// What went wrong after a restart. Without a witness, the nodes did not serve.
+/// A problem after a restart. If `witness` is `None`, the nodes did not serve.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Violation {
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
     pub says: String,
     pub witness: Option<serde_json::Value>,
-    /// All keys that are known to have no order.
+    /// All keys whose operations are known to have no valid order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broken_keys: Vec<tribunal_histories::Value>,
-    /// A sentence about the texts that the driver got for the numbers of the witness.
+    /// A sentence about the long texts that the driver got in place of the counterexample's
+    /// numbers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub large_values: Option<String>,
     #[serde(skip)]
     pub shown: String,
-    /// Whether the first restart was right, and only the one after another kill was not.
+    /// True if the first restart was correct, and only the restart after another kill went wrong.
     #[serde(default)]
     pub is_after_second_kill: bool,
-    /// Whether the nodes were given less time than their limit, and did not serve in it.
+    /// True if the nodes were given less time than their limit, and did not serve in it.
     #[serde(skip)]
     pub is_early_timeout: bool,
 }
@@ -60,17 +64,18 @@ pub enum CrashPhase {
     FirstStart,
 }
 
-/// What was not safe at a crash.
+/// The changes to files that were not yet durable at a crash.
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct UnsafeChanges {
     calls: Vec<(Fate, String)>,
-    /// The positions of the calls that lost a name, a size or an attribute, and no data.
+    /// The positions in `calls` of the calls that lost a name, a size or an attribute, but no data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost_metadata: Vec<usize>,
     #[serde(default)]
     files: Vec<UnsyncedFile>,
 }
 
+/// A violation with the crash that caused it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct CrashCase {
     /// The crash in words.
@@ -92,14 +97,15 @@ pub struct CrashCase {
     pub violation: Violation,
     /// The number of crashes with the same kind of violation.
     pub count: u64,
-    /// False for a refusal to start on zeros, unless the model is `posix`, and for one after a crash
-    /// of a start before any write was acknowledged.
+    /// True if the case counts against the system. False for a refusal to start on zeros, unless
+    /// the model is `posix`. Also false for a refusal after a start was crashed before any write
+    /// was acknowledged.
     pub is_counted: bool,
-    /// The reason why it is not counted, once that is proved.
+    /// The reason why the case is not counted, once that reason is proved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excuse: Option<Excuse>,
     pub kept: Option<PathBuf>,
-    /// Whether the crash came after an acknowledged write. A refusal to start then costs data.
+    /// True if the crash came after an acknowledged write. A refusal to start then costs data.
     #[serde(default)]
     follows_a_write: bool,
     #[serde(skip)]
@@ -107,7 +113,7 @@ pub struct CrashCase {
 }
 
 impl Violation {
-    /// The words of its sentence that have no digit.
+    /// Returns the words of the violation's sentence that have no digit, for comparing violations.
     fn words(&self) -> impl Iterator<Item = &str> {
         let words = self.says.split_whitespace();
         words.filter(|word| !word.contains(|letter: char| letter.is_ascii_digit()))
@@ -137,7 +143,7 @@ impl UnsafeChanges {
         }
     }
 
-    /// The end of the sentence about a power failure.
+    /// Returns the end of the sentence about a power failure.
     fn describe_loss(&self) -> &'static str {
         let count = |fate: Fate| self.calls.iter().filter(|call| call.0 == fate).count();
         let is_last_kept = self.calls.last().is_some_and(|call| call.0 == Fate::Kept);
@@ -169,7 +175,8 @@ impl UnsafeChanges {
             writeln!(text)?;
         }
 
-        // A lost name or size is in no file's sum, so it is shown even if it came earlier.
+        // The lines about files do not count a lost name or size, so such a call is shown even if
+        // it is not among the last.
         let (earlier, last) = self
             .calls
             .split_at(self.calls.len().saturating_sub(CALLS_MAX));
@@ -222,6 +229,8 @@ impl CrashCase {
         }
 
         let model = scenario.model(recording);
+        // A node may have a good reason to refuse such a disk. The search tries to prove that
+        // later.
         let is_before_any_write = phase != CrashPhase::Workload && last_write.is_none();
         let may_refuse =
             is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
@@ -247,7 +256,7 @@ impl CrashCase {
         }
     }
 
-    /// The excuse that must be proved for a case that is not counted.
+    /// Returns the excuse that must be proved for a case that is not counted.
     pub fn claimed_excuse(&self) -> Excuse {
         if self.phase != CrashPhase::Workload && !self.follows_a_write {
             Excuse::NothingAcknowledged
@@ -256,7 +265,8 @@ impl CrashCase {
         }
     }
 
-    /// Takes the violation of another start on its disk. An excuse was proved only for the old one.
+    /// Replaces the violation with that of another start on the same disk. Drops the excuse unless
+    /// the new violation is the same refusal.
     pub fn replace_violation(&mut self, violation: Violation) {
         self.is_counted |= violation.witness.is_some();
         if self.is_counted || !violation.words().eq(self.violation.words()) {
@@ -266,7 +276,7 @@ impl CrashCase {
         self.count = 1;
     }
 
-    /// Whether two cases probably have the same cause.
+    /// Returns whether two cases probably have the same cause.
     pub fn is_like(&self, other: &CrashCase) -> bool {
         // If nothing was lost, it makes no difference which service was meant to lose it.
         if self.service != other.service && self.model.max(other.model) != DiskModel::Kill {
@@ -275,7 +285,8 @@ impl CrashCase {
 
         let (own, others) = (&self.violation, &other.violation);
         match (&own.witness, &others.witness) {
-            // One loss shows as many kinds of anomaly, so only the files tell causes apart.
+            // One loss shows up as many kinds of anomaly, so only the damaged files distinguish
+            // causes.
             (Some(_), Some(_)) => {
                 let (own_files, other_files) = (self.damaged_files(), other.damaged_files());
                 let are_nested =
@@ -285,6 +296,8 @@ impl CrashCase {
                     && own.is_after_second_kill == others.is_after_second_kill
             }
             (None, None) => {
+                // Neither disk served, so compare the circumstances and the wording of the
+                // failures.
                 let is_first_start = |case: &CrashCase| case.phase == CrashPhase::FirstStart;
                 is_first_start(self) == is_first_start(other)
                     && self.follows_a_write == other.follows_a_write
@@ -294,15 +307,15 @@ impl CrashCase {
         }
     }
 
-    /// The files that lost writes in the last crash, without the numbers in their names.
+    /// Returns the files that lost writes in the last crash, without the digits in their names.
     fn damaged_files(&self) -> BTreeSet<String> {
         let files = &self.recovery.as_ref().unwrap_or(&self.changes).files;
         let damaged = files.iter().filter(|file| file.lost > 0);
         damaged.map(|file| without_digits(&file.name)).collect()
     }
 
-    /// Orders cases: those that count or have no excuse, with one crash, in the strictest model, with
-    /// few and early changes.
+    /// Returns a key that sorts the most useful case first. It prefers cases that count, then those
+    /// without an excuse, with one crash, in the strictest model, and with few and early changes.
     pub fn size(&self) -> impl Ord + use<> {
         let size = self.origin.as_ref().map(|(scenario, _)| {
             let crash = scenario.second.as_ref().map_or(&scenario.first, |it| &it.1);
@@ -318,7 +331,8 @@ impl CrashCase {
         )
     }
 
-    /// The violation with its shortest proof, or with the checker's whole explanation.
+    /// Writes the case to `text`, with the shortest proof or, if `is_detailed`, with the checker's
+    /// whole explanation.
     pub fn show(&self, text: &mut String, is_detailed: bool) -> fmt::Result {
         writeln!(text, "{}", self.crash)?;
         let violation = &self.violation;
@@ -353,7 +367,7 @@ impl CrashCase {
 
         writeln!(text, "Seen {}. {}", times(self.count), self.conclusion())?;
         if let Some(kept) = &self.kept {
-            // A container has no script.
+            // A node in a container has no start script.
             let script = kept.join(format!("start-{}.sh", node_name(node_at(self.node))));
             if script.exists() {
                 writeln!(text, "start the node on it: sh {}", shell_path(&script))?;
@@ -389,7 +403,7 @@ impl CrashCase {
     }
 }
 
-/// The node at a position of a recording.
+/// Returns the node at a position of a recording. Positions count from 0.
 pub fn node_at(position: usize) -> Node {
     Node::try_from(position + 1).expect("a recording has a folder for each node")
 }
@@ -405,6 +419,7 @@ fn describe_crash(
     let mut moment = describe_moment(recording, next_call, run.model);
 
     let are_all_killed = run.plan.system.info.is_composed() && crash.model == DiskModel::Kill;
+    // Name the node of the call if it may not be the node that crashed.
     if (are_all_killed || next_call != crash.call) && !recording.is_phase_end(next_call) {
         moment += &format!(" at {}", name_at(next_call));
     }
@@ -420,6 +435,7 @@ fn describe_crash(
     format!("the power of {node} failed {moment}{loss}")
 }
 
+/// Describes when a crash came: at the end of a phase, or before a call.
 fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {
     let call = &recording.calls[place];
     let phase_began = recording.start_calls.filter(|start| *start <= place);

@@ -14,7 +14,8 @@ use super::scenario::Scenario;
 use super::trial::TrialCluster;
 
 impl TrialCluster {
-    /// Puts a case back into the report. A violation counts only if the same disk shows it again.
+    /// Restarts on the disk of a case, and puts the result into the report. A violation counts only
+    /// if the same disk shows it again.
     pub async fn confirm(
         &mut self,
         case: CrashCase,
@@ -27,7 +28,8 @@ impl TrialCluster {
             return Ok(());
         }
 
-        // The losses are not to blame if the same crash goes wrong without them.
+        // Try the same crash with nothing lost first. If that goes wrong too, the losses are not to
+        // blame.
         let intact = Scenario::of(CrashState::with_nothing_lost(scenario.first.call));
         let mut suspects = vec![scenario];
         if scenario.first.model != DiskModel::Kill {
@@ -37,6 +39,7 @@ impl TrialCluster {
         let mut shortage = None;
         for suspect in suspects {
             let mut disk = run.trial_disk(suspect);
+            // Forget the times so far, so that this start gets the system's full limits.
             (self.slowest, disk.starts_twice) = (None, true);
             self.catch_up_time = Default::default();
             let Some(restart) = self.restart_on(&disk).await? else {
@@ -71,8 +74,8 @@ impl TrialCluster {
         Ok(())
     }
 
-    /// Puts back a case for whose second start there was no time. It counts, unless the nodes may
-    /// only have been slow.
+    /// Puts back a case that had no time for its second start. The case counts, unless the nodes
+    /// may only have been slow.
     fn add_unconfirmed(&self, case: CrashCase, report: &mut CrashReport) {
         let cause = if self.interrupt.is_signalled() {
             "interrupted"
@@ -89,7 +92,7 @@ impl TrialCluster {
         let why = format!(
             "{cause} before a slow restart got all of `limits.restart`, which needs {limit} more: {says}"
         );
-        // The verdict shows no reason if another case counts.
+        // Add a note as well, since the verdict shows no reason if another case counts.
         report.notes.push(why);
         report.unknown = Some(format!(
             "{cause} before a slow restart was confirmed; add {limit} to --for"

@@ -22,7 +22,8 @@ pub enum Excuse {
 }
 
 impl Excuse {
-    /// The scenario that differs from this one only in the excused damage.
+    /// Returns the control: the scenario that differs from `scenario` only in lacking the excused
+    /// damage.
     pub fn control(self, run: &Recording, scenario: &Scenario) -> Scenario {
         match self {
             Excuse::NothingAcknowledged => Scenario::of(CrashState::with_nothing_lost(0)),
@@ -30,7 +31,7 @@ impl Excuse {
         }
     }
 
-    /// The sentence below a case for which it is proved.
+    /// Returns the sentence that is shown below a case for which this excuse is proved.
     pub fn describe(self) -> &'static str {
         match self {
             Excuse::NothingAcknowledged => {
@@ -71,7 +72,8 @@ fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
 }
 
 impl CrashReport {
-    /// Adds a refusal by the result of its control: whether the nodes served there, and what went wrong.
+    /// Adds a refusal according to the result of its control. `has_served` says whether the nodes
+    /// served there, and `control` is the violation there, if any.
     pub fn add_with_control(
         &mut self,
         mut refusal: CrashCase,
@@ -80,7 +82,8 @@ impl CrashReport {
     ) {
         let excuse = refusal.claimed_excuse();
         let is_proved = match (excuse, control) {
-            // A disk without zeros is an ordinary one, and its violation stands for both.
+            // A disk without zeros is an ordinary disk, so its violation is reported in place of
+            // the refusal.
             (Excuse::Zeros, Some(control)) if control.is_counted => return self.add(control),
             (_, control) => has_served && control.is_none(),
         };
@@ -92,7 +95,8 @@ impl CrashReport {
         self.add(refusal);
     }
 
-    /// Adds what a kept disk has shown this time. Its control was not kept.
+    /// Adds the violation that a replay of a kept disk has shown. The disk of its control was not
+    /// kept.
     pub fn add_replayed(&mut self, mut kept: CrashCase, violation: Violation) {
         kept.replace_violation(violation);
         if kept.is_counted || kept.excuse.is_some() {
@@ -101,7 +105,8 @@ impl CrashReport {
         self.add_unproved(kept, "only `crashes` can try the disk without that damage");
     }
 
-    /// Adds a refusal whose excuse is neither proved nor refuted, which allows no valid verdict.
+    /// Adds a refusal whose excuse is neither proved nor refuted. The verdict can then not be
+    /// valid.
     pub fn add_unproved(&mut self, refusal: CrashCase, why: &str) {
         let (damage, says) = (refusal.claimed_excuse().damage(), &refusal.violation.says);
         self.unknown.get_or_insert(format!(

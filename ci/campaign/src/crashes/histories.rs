@@ -1,11 +1,12 @@
-//! Cuts a history at a crash, and continues it with the answers after the restart.
+//! Cuts a history at a crash, and continues it with the responses after the restart.
 //!
 //! ```text
 //! recorded:  write 1 → ok,  write 2 … crash … → ok,  write 3 → ok
 //! judged:    write 1 → ok,  write 2 stays open,      read → 1
 //! ```
 //!
-//! The read may return 1 or 2, because the crash came before the second answer. Nil is a loss.
+//! The read may return 1 or 2, because the crash came before the second response. Nil would be a
+//! loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -15,17 +16,19 @@ use tribunal_histories::{Event, History, Kind, Process};
 use tribunal_nemesis::disk::crash::RecordedCall;
 use tribunal_workload::WorkloadInfo;
 
-/// Operations that were invoked during the call of a crash get processes from this number on. No
-/// short run has so many clients.
+/// The first process number for operations that were invoked during the call of a crash. No short
+/// run has that many clients.
 const FIRST_CUT_PROCESS: u64 = 1_000_000;
 
-/// The history up to a crash before this call. Operations without an answer by then stay open.
+/// Returns the history up to a crash before this call. Operations without a response by then stay
+/// open.
 pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> History {
     let time = call.time.clone().unwrap_or(started..started);
     let [answered, invoked] = [time.start, time.end].map(|it| (it - started).as_nanos() as u64);
     let cut = |event: &Event| match event.kind {
         _ if event.time < answered => Some(event.clone()),
-        // The disk may hold its effect, and its process may still be waiting for another answer.
+        // Keep an invocation from during the call, since the disk may hold its effect. It needs a
+        // new process, because its own may still be waiting for another response.
         Kind::Invoke if event.time <= invoked => Some(Event {
             process: Process::Client(FIRST_CUT_PROCESS + event.index),
             ..event.clone()
@@ -36,7 +39,7 @@ pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> 
     History::new(whole.header.clone(), events)
 }
 
-/// The writes of a history that were acknowledged, in that order.
+/// Returns the acknowledged writes of a history, in the order of their acknowledgements.
 pub fn acknowledged_writes(
     history: &History,
     workload: &WorkloadInfo,
@@ -48,7 +51,7 @@ pub fn acknowledged_writes(
             return None;
         }
 
-        // The completion of an operation of one's own has only its answer.
+        // The completion of a user-defined operation has only the response, so use its invocation.
         match begun {
             Some(begun) if workload.has_own_operations() => Some(to_invocation(begun)),
             _ => Some(to_invocation(event)),
@@ -65,7 +68,7 @@ fn to_invocation(event: &Event) -> Invocation {
     }
 }
 
-/// The history before a crash, continued with the operations after the restart.
+/// Returns the history before a crash, continued with the operations after the restart.
 pub fn history_across(before: &History, after: &[Event], workload: &WorkloadInfo) -> History {
     let mut events = before.events.clone();
     let crash = events.last().map_or(0, |event| event.time) + 1;
@@ -76,7 +79,8 @@ pub fn history_across(before: &History, after: &[Event], workload: &WorkloadInfo
     });
     let mut process = processes.max().unwrap_or(0);
 
-    // A request that failed was sent again with the same values.
+    // `after` consists of pairs of invocation and completion. Skip failed pairs, since those
+    // requests were sent again with the same values.
     let counts = |pair: &&[Event]| pair.iter().all(|it| it.kind != Kind::Fail);
     for event in after.chunks(2).filter(counts).flatten() {
         events.push(Event {
@@ -84,6 +88,7 @@ pub fn history_across(before: &History, after: &[Event], workload: &WorkloadInfo
             process: Process::Client(process),
             ..event.clone()
         });
+        // A process cannot go on after an unknown outcome.
         process += u64::from(event.kind == Kind::Info);
     }
     for (event, index) in events.iter_mut().zip(0..) {
@@ -97,7 +102,8 @@ pub fn history_across(before: &History, after: &[Event], workload: &WorkloadInfo
     all
 }
 
-/// Marks the last of each read from the position `restart` on, so that it must be current.
+/// Marks the last occurrence of each read from the position `restart` on as final, so that it must
+/// be current.
 fn mark_final_reads(history: &mut History, restart: usize, workload: &WorkloadInfo) {
     let mut marked = BTreeSet::new();
     for place in (restart..history.events.len()).rev() {

@@ -1,7 +1,7 @@
 //! Restarts several clusters at once, because most of a restart is waiting.
 //!
-//! The cluster that was recorded works on the calling thread. Each other one has a thread with a
-//! [`PrivateMachine`], on which it finds the same paths and addresses.
+//! The cluster that was recorded works on the calling thread. Each other cluster has a thread with
+//! a [`PrivateMachine`], on which it finds the same paths and addresses.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -28,11 +28,11 @@ use crate::block_on;
 /// The most jobs without `--jobs`. Each needs the memory of a whole cluster.
 const DEFAULT_MAX: usize = 8;
 
-/// Without `--jobs`, the other clusters start after this time. A search that ends sooner would not
-/// repay their set-up.
+/// The time after which the other clusters start, without `--jobs`. A search that ends sooner would
+/// not repay their set-up.
 const DEFAULT_DELAY: Duration = Duration::from_secs(2);
 
-/// Short next to a restart.
+/// The pause of a cluster that waits for work. It is short compared with a restart.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The number of clusters, and how long all but the first wait before they start.
@@ -42,7 +42,7 @@ pub struct JobCount {
     pub delay: Duration,
 }
 
-/// What all clusters share.
+/// The state that all clusters share.
 struct Jobs<'a, 'run> {
     run: &'run RecordedRun,
     search: Mutex<Search<'run>>,
@@ -57,7 +57,8 @@ struct Jobs<'a, 'run> {
 }
 
 impl JobCount {
-    /// As many clusters as keep the cores busy, if a restart takes this time and processor time.
+    /// Returns the number of clusters that keeps the cores busy, if a restart takes this time and
+    /// this processor time.
     pub fn to_fill_cores(time: Duration, cpu_time: Duration) -> JobCount {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let per_core = time.div_duration_f64(cpu_time.max(Duration::from_millis(1)));
@@ -68,7 +69,7 @@ impl JobCount {
     }
 }
 
-/// Works until the search is over. `first` belongs to `runtime`.
+/// Runs the search on `count` clusters until it is over. The cluster `first` belongs to `runtime`.
 pub fn work_through<'run>(
     search: Search<'run>,
     runtime: &Runtime,
@@ -106,6 +107,7 @@ pub fn work_through<'run>(
 }
 
 impl Jobs<'_, '_> {
+    /// Takes jobs from the search and runs them on one cluster, until the search is over.
     async fn work(&self, cluster: &mut TrialCluster) -> anyhow::Result<()> {
         while !*self.is_over.borrow() {
             let Some(job) = self.search.lock().next_job()? else {
@@ -139,7 +141,8 @@ impl Jobs<'_, '_> {
         Ok(())
     }
 
-    /// Works with another cluster on this thread. If that cannot start, the others do its share.
+    /// Works with one more cluster on this thread. If that cluster cannot start, the others do its
+    /// share.
     fn help(&self, number: usize) -> anyhow::Result<()> {
         let copy = self.folder.join(format!("job-{number}"));
         let work = || match self.enter_machine(&copy) {
@@ -149,7 +152,8 @@ impl Jobs<'_, '_> {
                 Ok(())
             }
         };
-        // The copy has its own name only outside the private machine.
+        // Enter the private machine on a further thread. Only outside it does the copy have its own
+        // name, which is needed to remove it.
         let joined = thread::scope(|threads| threads.spawn(work).join());
         let _ = fs::remove_dir_all(&copy);
 
@@ -187,17 +191,17 @@ impl Jobs<'_, '_> {
         }
     }
 
-    /// Starts a cluster, and checks that it recovers from a disk of the recorded one.
+    /// Starts a cluster, and checks that it recovers from the recorded cluster's intact disk.
     async fn start_cluster(&self, machine: PrivateMachine) -> anyhow::Result<TrialCluster> {
         sleep(self.delay).await;
         let (run, folder) = (self.run, RunFolder::open(&self.folder)?);
         let (plan, interrupt) = (run.plan.clone(), self.interrupt.clone());
-        // With a prefix, it prints no lines about its services.
+        // A progress with a prefix prints no lines about the services.
         let progress = RunProgress::new(Instant::now(), Some(String::new()));
         let start =
             TrialCluster::start(plan, folder, run.model, Some(machine), interrupt, progress);
         let mut cluster = start.await?;
-        // The first disk replaces what this start would create, so nothing records it.
+        // The first disk replaces the files that this start creates, so they need no recording.
         cluster.recorder.finish();
         cluster.await_service().await?;
         cluster.requests = self.requests.clone();
@@ -211,6 +215,7 @@ impl Jobs<'_, '_> {
         Ok(cluster)
     }
 
+    /// Notes in the report, only once, that a further cluster has failed.
     fn note_dropout(&self, error: &anyhow::Error) {
         let mut search = self.search.lock();
         if !search.report.has_dropout && !self.interrupt.is_set() {

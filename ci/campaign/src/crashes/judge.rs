@@ -1,4 +1,4 @@
-//! Judges the history before a crash together with the answers after it.
+//! Checks the history before a crash together with the responses after the restart.
 
 use tribunal_checker::Verdict;
 use tribunal_checker::checkers::Checker;
@@ -21,9 +21,10 @@ use super::report::CrashReport;
 use super::scenario::Scenario;
 use super::trial::{Restart, RestartFailure};
 
-/// The checker. Weaker levels would allow a read to miss an acknowledged write.
+/// Chooses the checker. It raises weak isolation levels, which would allow a read to miss an
+/// acknowledged write.
 fn checker(plan: &Plan) -> Option<Checker> {
-    // Those that allow stale reads were refused.
+    // Weaker checkers that allow stale reads have already been refused.
     if let Judge::History(checker @ Checker::Weaker { .. }) = plan.checks.judge {
         return Some(checker);
     }
@@ -41,11 +42,13 @@ fn checker(plan: &Plan) -> Option<Checker> {
     }
 }
 
-/// Whether the dequeues that the crash cut off can have taken all elements that are missing from the
-/// emptied queues. A correct queue removes an element before it answers, so it leaves such disks.
-/// Any other dequeue without an answer leaves a doubt.
+/// Returns whether the dequeues that the crash cut off can have taken all elements that are missing
+/// from the emptied queues. A correct queue removes an element before it responds, so it can leave
+/// such disks. Any other dequeue without a response leaves a doubt.
 fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
     let mut strict = history.clone();
+    // Treat dequeues that ended with an unknown outcome as failed. Those that the crash cut off
+    // stay open.
     for event in &mut strict.events {
         if event.f == DEQUEUE && event.kind == Kind::Info {
             event.kind = Kind::Fail;
@@ -57,7 +60,7 @@ fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
 }
 
 impl RecordedRun {
-    /// The case, if the restart after this scenario has a violation.
+    /// Returns a case if the restart after this scenario has a violation.
     pub fn judge(
         &self,
         scenario: &Scenario,
@@ -71,15 +74,16 @@ impl RecordedRun {
 }
 
 impl CrashReport {
-    /// Returns what is wrong with a restart after this history. If that cannot be decided, the
-    /// verdict is unknown.
+    /// Returns the violation, if any, of a restart after this history. If that cannot be decided,
+    /// makes the verdict unknown.
     pub fn judge(
         &mut self,
         plan: &Plan,
         before: &History,
         restart: &Restart,
     ) -> anyhow::Result<Option<Violation>> {
-        // Wrong answers of the first start come before anything that the second one did.
+        // Check the starts in order, so that wrong responses of the first start are reported before
+        // anything that the second did.
         let mut seen = Vec::new();
         for (start, answers) in restart.answers.iter().enumerate() {
             seen.extend_from_slice(answers);
@@ -92,7 +96,8 @@ impl CrashReport {
         Ok(self.judge_failure(restart))
     }
 
-    /// The violation, if the nodes did not serve and neither the harness nor the machine is to blame.
+    /// Returns a violation if the nodes did not serve, and neither the harness nor the host is to
+    /// blame.
     fn judge_failure(&mut self, restart: &Restart) -> Option<Violation> {
         let RestartFailure {
             failure: Failure { kind, text: why },
@@ -100,7 +105,8 @@ impl CrashReport {
             shortage,
         } = restart.failure.as_ref()?;
 
-        // A node that served in spite of a refused call does not depend on it.
+        // A call that the harness refused may be the cause. But if the refusal is in the notes, the
+        // node has served in spite of it before.
         if let Some(refusal) = restart.refusal
             && !self.notes.iter().any(|note| note == refusal)
         {
@@ -139,7 +145,7 @@ impl CrashReport {
         if let Some(violation) = self.run_checker(plan, &all, !after.is_empty())? {
             return Ok(Some(violation));
         }
-        // The user's checker may count on final reads, which only a restart has.
+        // The user's checker may rely on final reads, which only a restart has.
         if after.is_empty() {
             return Ok(None);
         }
@@ -175,7 +181,8 @@ impl CrashReport {
         }
     }
 
-    /// Without final reads, a checker may be unable to decide, which the restarts make up for.
+    /// Runs the workload's checker on a history. Without final reads a checker may be unable to
+    /// decide, which is no doubt, since the restarts make up for it.
     fn run_checker(
         &mut self,
         plan: &Plan,
@@ -201,6 +208,7 @@ impl CrashReport {
             ),
             None => (None, judged.about.clone(), Anomalies::default()),
         };
+        // An undecided check is a doubt, unless dequeues that the crash cut off explain it.
         if judged.reason.is_some()
             && has_final_reads
             && !(matches!(checker, Checker::Drained | Checker::Delivered(_))

@@ -19,14 +19,16 @@ use super::recorded_run::RecordedRun;
 use super::report::CrashReport;
 use super::trial::{Request, TrialCluster, data_folders};
 
-/// The description of a disk that was kept.
+/// The name of the file that describes a kept disk.
 pub const KEPT: &str = "crash.json";
 
-/// The operations up to the end of a run or up to a crash, and the options of a kept disk. Under the
-/// usual names, other commands would judge them without the crash.
+/// The names of the files with the operations up to the end of a run or up to a crash, and with the
+/// options of a kept disk. Under the usual names, other commands would check them without the
+/// crash.
 pub const WORKLOAD: &str = "workload.jsonl";
 pub const OPTIONS: &str = "options.toml";
 
+/// The contents of `crash.json`.
 #[derive(Serialize, Deserialize)]
 pub struct KeptDisk {
     pub case: CrashCase,
@@ -34,7 +36,8 @@ pub struct KeptDisk {
     /// The folder of the run.
     pub run: PathBuf,
     pub requests: Vec<Request>,
-    /// The owners of files in containers, by their paths in this folder. On disk, all are the user's.
+    /// The owners of files in containers, by their paths in this folder. On disk, the user owns all
+    /// files.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub owners: BTreeMap<PathBuf, Owner>,
 }
@@ -58,8 +61,8 @@ impl TrialCluster {
         Ok(())
     }
 
-    /// Returns the nodes as their scripts start them. The switch of services is gone by then, so
-    /// these get addresses of this machine, also in their files.
+    /// Returns the plans of the nodes for their start scripts. The services' virtual network is
+    /// gone when a script runs, so those nodes get loopback addresses, also in their files.
     async fn prepare_for_scripts(&self) -> anyhow::Result<Vec<NodePlan>> {
         let run = &self.running.live.run;
         if self.plan.system.info.stack().is_none() {
@@ -113,7 +116,7 @@ impl TrialCluster {
     }
 }
 
-/// Node N gets the address 127.77.0.N, where no server of this machine is likely to listen.
+/// Gives node N the address 127.77.0.N, where no server on this host is likely to listen.
 fn move_to_loopback(plan: &NodePlan) -> NodePlan {
     let mut moved = plan.clone();
     let address_of = |node| IpAddr::from([127, 77, 0, node]);
@@ -125,7 +128,7 @@ fn move_to_loopback(plan: &NodePlan) -> NodePlan {
     moved
 }
 
-/// A shell script that starts a node on a fresh copy of its kept data.
+/// Returns a shell script that starts a node on a fresh copy of its kept data.
 fn start_script(system: &dyn System, plan: &NodePlan, kept_data: &Path) -> String {
     let line = system.command(plan);
     let variables = line.environment.iter();

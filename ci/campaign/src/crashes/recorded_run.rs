@@ -10,7 +10,7 @@ use super::histories::history_until;
 use super::scenario::Scenario;
 use super::trial::{FIRST_START_WAIT_FACTOR, TrialDisk, WAIT_FACTOR};
 
-/// The run whose crashes are tried.
+/// A run's history and its file operations, from which the disk of each crash is built.
 pub struct RecordedRun {
     pub plan: Plan,
     pub model: DiskModel,
@@ -26,21 +26,22 @@ pub struct RecordedRun {
     pub first_start: Duration,
 }
 
-/// Nodes of one service that lose power, each in its turn.
+/// The nodes of one service, which lose power one at a time.
 pub struct DiskTarget {
-    /// The service, or its only node that was asked for. `None` for a system without services.
+    /// The name of the service, or of the single node that was asked for. `None` for a system
+    /// without services.
     pub name: Option<String>,
     /// The positions of the nodes.
     pub nodes: Vec<usize>,
 }
 
 impl RecordedRun {
-    /// The positions of the nodes of each target.
+    /// Returns the positions of the nodes of each target.
     pub fn target_nodes(&self) -> Vec<Vec<usize>> {
         self.targets.iter().map(|it| it.nodes.clone()).collect()
     }
 
-    /// The disks of the workload and the shutdown.
+    /// Plans the crashes during the workload and the shutdown, for these groups of nodes.
     pub fn plan_crashes(&self, groups: &[Vec<usize>]) -> CrashPlan<'_> {
         CrashPlan::new(&self.recording, self.model, self.plan.seed).for_groups(groups)
     }
@@ -67,7 +68,7 @@ impl RecordedRun {
         history_until(&self.history, call, self.started)
     }
 
-    /// The end of the workload, with nothing lost.
+    /// Returns the scenario of a crash at the end of the workload, with nothing lost.
     pub fn intact(&self) -> Scenario {
         Scenario::of(CrashState::with_nothing_lost(self.last_call))
     }

@@ -31,7 +31,8 @@ use super::untried::Untried;
 use super::{SearchOptions, targets};
 
 impl TrialCluster {
-    /// Records the workload, and the shutdown after it. `None` if the verdict is unknown.
+    /// Records the workload, and the shutdown after it. Returns `None`, with the reason in
+    /// `report`, if the verdict is unknown.
     pub async fn record(
         &mut self,
         options: &SearchOptions,
@@ -47,6 +48,7 @@ impl TrialCluster {
         };
         report.writes = writes;
 
+        // The result is the number of calls so far, or the path of a change that no call explains.
         let workload_calls = self.recorder.end_phase()?;
         let history = self.take_history();
         history.write(File::create(self.folder.absolute().join(WORKLOAD))?)?;
@@ -91,7 +93,8 @@ impl TrialCluster {
         Ok(Some(run))
     }
 
-    /// Returns the number of writes that took effect. `None` after the deadline.
+    /// Performs the workload, and returns the number of writes that took effect. Returns `None`
+    /// after the deadline.
     async fn run_workload(&mut self, wanted: u32) -> anyhow::Result<Option<u32>> {
         let live = &self.running.live;
         tokio::select! {
@@ -129,7 +132,7 @@ impl TrialCluster {
         Ok(recording)
     }
 
-    /// The reason why the crashes of this run would prove nothing.
+    /// Returns the reason, if any, why the crashes of this run would prove nothing.
     fn why_unusable(
         &self,
         run: &RecordedRun,
@@ -154,7 +157,8 @@ impl TrialCluster {
         Ok(violation.map(|it| format!("the responses are wrong without any crash. {}", it.says)))
     }
 
-    /// Estimates what is left if the time is up during the workload, from the pace of its writes.
+    /// Estimates the remaining work if the time is up during the workload, from the pace of its
+    /// writes.
     fn untried_in_recording(&self, wanted: u32, first_start: Duration, spent: Duration) -> Untried {
         let history = self.take_history();
         let done = acknowledged_writes(&history, self.plan.load.workload).count() as u32;
@@ -163,7 +167,8 @@ impl TrialCluster {
         Untried::before_search(spent, first_start, left, wanted)
     }
 
-    /// Keeps the programs of a workload of the user's own, and refuses one that cannot show a loss.
+    /// Saves the programs of a user's own workload in the run's folder, and refuses a workload that
+    /// cannot show a loss.
     fn keep_own_programs(&self) -> anyhow::Result<()> {
         let (run, name) = (&self.running.live.run, self.plan.load.workload.name);
         let Some(programs) = run.entry.own else {
@@ -182,7 +187,8 @@ impl TrialCluster {
     }
 }
 
-/// The workload is the first phase that ends, and its end has a crash point for each node.
+/// Returns the last crash point of the workload. The workload is the first phase that ends, and its
+/// end has a crash point for each node.
 fn find_end_of_workload(recording: &Recording) -> usize {
     let mut ends = (0..recording.calls.len()).filter(|call| recording.is_phase_end(*call));
     let last = ends.nth(recording.folders.len() - 1);
@@ -205,7 +211,8 @@ fn describe_unrecorded_change(path: &Path, recording: &Recording) -> String {
     format!("{path} changed in a way that was not recorded{before}, so no disk can be built")
 }
 
-/// Performs writes, with each command for maintenance once between them. Returns their number.
+/// Performs writes, and runs each maintenance command once between them. Returns the number of
+/// writes that took effect.
 async fn perform_workload(live: &LiveCluster, clients: u16, wanted: u32) -> anyhow::Result<u32> {
     let names = live.maintenance.names();
     let (parts, mut done) = (names.len() as u32 + 1, 0);
@@ -272,13 +279,14 @@ async fn run_worker(
             }
             Completion::Ok(_) | Completion::Refused(_) => {}
             Completion::Info(_) | Completion::Fail(_) => {
+                // Go on as a new process, at the next node.
                 node += 1;
                 (process, client) = run.client(node);
                 sleep(REST_AFTER_FAILURE).await;
             }
         }
 
-        // Otherwise clients that only read would fill the history.
+        // Without this pause, clients that only read would fill the history.
         sleep(Duration::from_millis(2)).await;
     }
     Ok(())

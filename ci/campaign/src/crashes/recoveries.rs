@@ -1,4 +1,5 @@
-//! Chooses the recoveries to crash, and takes turns among their disks.
+//! Chooses which recoveries to crash a second time, and hands out their disks in turns. A
+//! *recovery* is the start of the nodes on the disk of a first crash.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
@@ -7,15 +8,16 @@ use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording}
 
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
 
-/// The disks of one start beyond the first of each crash point. They suffice to single out each of
-/// seven unsynced changes in every way, and leave time for other recoveries.
+/// The number of disks of one start beyond the first of each crash point. They suffice to single
+/// out each of seven unsynced changes in every way, and leave time for other recoveries.
 const MORE_DISKS: usize = 50;
 
-/// All disks of one start wait in memory. `initdb` alone has a thousand crash points.
+/// The most disks of one start, since they all wait in memory. `initdb` has a thousand crash points
+/// by itself.
 const DISKS_MAX: usize = 256;
 
-/// Each kind of crash gets a recovery in this many parts of the workload. Many stores use two
-/// headers in turn, and four tries rarely miss one of them.
+/// The number of parts of the workload in which each kind of crash gets a recovery. Many stores use
+/// two headers in turn, and four tries rarely miss one of them.
 const WORKLOAD_PARTS: usize = 4;
 
 pub enum RecoveryJob {
@@ -24,19 +26,20 @@ pub enum RecoveryJob {
     Try(Scenario),
 }
 
+/// A start in the queue: a recovery that must still be recorded, or the disks that are left to try.
 enum Turn {
     Unrecorded(CrashState),
     Disks(VecDeque<Scenario>),
 }
 
-/// What the recoveries from two crashes have in common if they probably do the same.
+/// The features that two crashes share if their recoveries probably do the same.
 #[derive(PartialEq, Eq, Hash)]
 struct CrashKind {
     next_call: String,
     /// The kinds of unsynced calls, each with its fate.
     unsynced: BTreeSet<(String, Fate)>,
     has_torn_start: bool,
-    /// The same calls meet other data in each part of the workload.
+    /// The part of the workload that the crash is in. The same calls meet other data in each part.
     part: usize,
 }
 
@@ -85,7 +88,8 @@ impl Recoveries {
         self.turns.push_back(Turn::Disks(disks.collect()));
     }
 
-    /// Takes a crash from which the nodes have recovered, unless a similar one was taken.
+    /// Queues the recovery from a crash that the nodes have survived, unless a similar crash is
+    /// queued already.
     pub fn offer(&mut self, run: &Recording, crash: &CrashState) {
         if self.kinds.insert(CrashKind::of(run, crash)) {
             self.turns.push_back(Turn::Unrecorded(crash.clone()));
@@ -102,7 +106,7 @@ impl Recoveries {
         self.turns.push_front(Turn::Disks(disks.collect()));
     }
 
-    /// The number of jobs that wait. A recovery that is not recorded yet will bring more.
+    /// Returns the number of waiting jobs. A recovery that is not recorded yet will bring more.
     pub fn waiting_jobs(&self) -> usize {
         let jobs = self.turns.iter().map(|turn| match turn {
             Turn::Unrecorded(_) => 1,
@@ -122,6 +126,7 @@ impl Recoveries {
             match self.turns.pop_front()? {
                 Turn::Unrecorded(crash) => return Some(RecoveryJob::Record(crash)),
                 Turn::Disks(mut disks) => {
+                    // Take one disk, and send the rest to the back of the queue.
                     if let Some(scenario) = disks.pop_front() {
                         self.turns.push_back(Turn::Disks(disks));
                         return Some(RecoveryJob::Try(scenario));

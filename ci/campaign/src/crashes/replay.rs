@@ -49,7 +49,8 @@ impl KeptFolder {
     }
 }
 
-/// Restarts the nodes on a disk that was kept in this folder, at most so many times.
+/// Restarts the nodes on the disk that was kept in this folder, up to `times` times or until a
+/// violation shows.
 pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<CrashReport> {
     let KeptFolder {
         kept,
@@ -104,7 +105,8 @@ fn prepare_folder(
     plan: &Plan,
     out: Option<&Path>,
 ) -> anyhow::Result<RunFolder> {
-    // Some stores save the path of their folder, so the disk goes back to where it came from.
+    // Some stores save the path of their folder, so the disk goes back to its original folder if
+    // possible.
     let is_in_place = kept_in.canonicalize()?.parent() == Some(&kept.run) && out.is_none();
     let folder = if is_in_place {
         RunFolder::open(&kept.run)?

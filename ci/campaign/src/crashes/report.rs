@@ -1,4 +1,5 @@
-//! The violations that crashes caused: grouped, and with the smallest case of each group.
+//! The report of `tribunal crashes`: the violations, grouped by their likely cause, with the
+//! smallest case of each group.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -21,7 +22,7 @@ use tribunal_terminal::units::{HumanTime, plural, times};
 use super::case::CrashCase;
 use super::untried::Untried;
 
-/// How many cases are reported.
+/// The most cases in a report.
 const CASES_MAX: usize = 5;
 
 #[derive(Default, Serialize)]
@@ -51,19 +52,19 @@ pub struct CrashReport {
     pub first_start_crashes: u64,
     /// The number of clusters that restarted at the same time.
     pub jobs: u64,
-    /// Whether a note says that a further cluster failed.
+    /// True if a note already says that a further cluster failed.
     #[serde(skip)]
     pub has_dropout: bool,
-    /// Whether these were all disks that one crash can leave in the model.
+    /// True if the search tried every disk that one crash can leave in the model.
     pub is_exhaustive: bool,
-    /// Set if the time was up before the search was.
+    /// The work left undone, if the time was up before the search ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     untried: Option<Untried>,
     pub cases: Vec<CrashCase>,
     pub notes: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond_contract: Option<String>,
-    /// Whether the fault beyond the contract is only the loss of power, and not the kill that comes with it.
+    /// True if the contract excludes only the loss of power, and not the kill that comes with it.
     #[serde(skip)]
     survives_kills: bool,
     /// The positions of the nodes whose services do not claim to survive a power failure.
@@ -77,17 +78,18 @@ pub struct CrashReport {
 #[derive(Serialize)]
 pub struct ServiceCoverage {
     pub name: String,
-    /// The number of those that were tried.
+    /// The number of the service's crash points that were tried.
     pub crash_points: usize,
     pub all_crash_points: usize,
 }
 
-/// The fault of a crash that a system's contract excludes, if there is one.
+/// Returns the fault of a crash that a system's contract excludes, if there is one.
 fn find_excluded_fault(system: &SystemPlan, model: DiskModel) -> Option<FaultKind> {
     let budget = system.fault_budget();
     if model != DiskModel::Kill && budget.of(FaultKind::PowerLoss) == 0 {
         return Some(FaultKind::PowerLoss);
     }
+    // A crash kills all nodes at once.
     if budget.of(FaultKind::Kill) < system.nodes.into() {
         return Some(FaultKind::Kill);
     }
@@ -105,6 +107,7 @@ impl CrashReport {
             seed: plan.seed,
             jobs: 1,
             run: folder.shown().to_owned(),
+            // `Zeros` is reported as `ext4`.
             disk: ["kill", "ext4", "ext4", "posix"][model as usize],
             ..CrashReport::default()
         };
@@ -131,7 +134,8 @@ impl CrashReport {
         }
     }
 
-    /// A loss of power excuses no violation that also comes with nothing lost.
+    /// Decides whether the contract excuses the violations. An excluded loss of power excuses no
+    /// violation that also occurs with nothing lost.
     fn apply_contract(&mut self) {
         let needs_no_loss = |case: &CrashCase| case.is_counted && case.model == DiskModel::Kill;
         if self.survives_kills && self.cases.iter().any(needs_no_loss) {
@@ -141,7 +145,8 @@ impl CrashReport {
         }
     }
 
-    /// The fault that excuses the violations, if all are losses of services that exclude it.
+    /// Describes the fault that excuses the violations, if all of them need a power loss of a
+    /// service whose contract excludes it.
     fn find_excluded_loss(&self) -> Option<String> {
         let mut services = BTreeSet::new();
         for case in self.cases.iter().filter(|it| it.is_counted) {
@@ -158,6 +163,8 @@ impl CrashReport {
         Some(format!("{} of {services}", FaultKind::PowerLoss))
     }
 
+    /// Adds a case. Of two cases with the same likely cause, keeps the smaller one and the sum of
+    /// their counts.
     pub fn add(&mut self, mut case: CrashCase) {
         if let Some(place) = self.cases.iter().position(|it| it.is_like(&case)) {
             let mut other = self.cases.remove(place);
@@ -170,7 +177,8 @@ impl CrashReport {
         self.cases.truncate(CASES_MAX);
     }
 
-    /// A crash point without a disk allows no valid verdict.
+    /// Records the work that is left. If a crash point has had no disk, the verdict cannot be
+    /// valid.
     pub fn set_untried(&mut self, untried: Untried) {
         if self.verdict() == Conclusion::Valid && !untried.has_tried_all_points() {
             self.unknown = Some(untried.to_string());
@@ -215,7 +223,7 @@ impl CrashReport {
         self.show_verdict(&mut text, verdict, reason.as_deref())?;
 
         let output = CliOutput::new("crashes", verdict, reason, began.elapsed(), self);
-        // A replay leaves the report of its run alone.
+        // A replay records no writes, and must not overwrite the report of its run.
         if output.own.writes > 0 || output.own.untried.is_some() {
             let json = serde_json::to_string_pretty(&output)?;
             write(&output.own.run.join(CRASHES), &json)?;
@@ -239,7 +247,7 @@ impl CrashReport {
         Ok(())
     }
 
-    /// Says how many crashes and disks were tried.
+    /// Writes how many crashes and disks were tried.
     fn show_coverage(&self, text: &mut String, began: Instant) -> fmt::Result {
         if self.crash_points > 0 {
             let writes = plural(self.writes, "write");
@@ -269,7 +277,7 @@ impl CrashReport {
         Ok(())
     }
 
-    /// Gives the verdict, and says what to try next.
+    /// Writes the verdict, and what to try next.
     fn show_verdict(
         &self,
         text: &mut String,

@@ -22,7 +22,7 @@ impl Scenario {
         }
     }
 
-    /// The last crash, with its recording. `run` is the recording of the first one.
+    /// Returns the last crash, with its recording. `run` is the recording of the first crash.
     pub fn last<'a>(&'a self, run: &'a Recording) -> (&'a Recording, &'a CrashState) {
         match &self.second {
             Some((recovery, crash)) => (recovery, crash),
@@ -35,7 +35,7 @@ impl Scenario {
         recording.disk_after(crash)
     }
 
-    /// The first model that allows all its crashes.
+    /// Returns the strictest disk model that allows all crashes of the scenario.
     pub fn model(&self, run: &Recording) -> DiskModel {
         self.first.model.max(self.last(run).1.model)
     }
@@ -44,8 +44,8 @@ impl Scenario {
         self.first.call < run.start_calls.unwrap_or(0)
     }
 
-    /// Whether only a part of some call is on the disk. A recovery that leaves this part in place
-    /// can hide the writes after it.
+    /// Returns whether only a part of some call is on the disk. A recovery that leaves this part in
+    /// place can hide the writes after it.
     pub fn has_partial_call(&self, run: &Recording) -> bool {
         let (recording, crash) = self.last(run);
         let is_partial = |call: &RecordedCall| {
@@ -55,7 +55,7 @@ impl Scenario {
     }
 }
 
-/// How much of a call is on the disk after a crash.
+/// The part of a call that is on the disk after a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Fate {
@@ -84,7 +84,7 @@ pub fn fate_of(call: &RecordedCall, crash: &CrashState) -> Fate {
     }
 }
 
-/// Leaves out offsets, sizes and the numbers in the names of files.
+/// Removes all digits, and with them offsets, sizes and the numbers in the names of files.
 pub fn without_digits(text: &str) -> String {
     text.replace(|letter: char| letter.is_ascii_digit(), "")
 }

@@ -1,12 +1,13 @@
-//! Decides which disk comes next, and judges the restarts. All clusters share one [`Search`].
+//! Decides which disk `tribunal crashes` tries next, and checks the restarts. All clusters share
+//! one [`Search`].
 //!
 //! Each crash point gets one disk first. After that, further disks of the workload take turns with
 //! crashes of recoveries. Crashes that leave the same disk share one restart, but each is judged
 //! against its own history: a disk without `x = 1` is right before that write was acknowledged, and
 //! wrong after it.
 //!
-//! The control of an [excuse](super::excuses) comes before all other disks, even if the search has had
-//! its time.
+//! A node that refuses to serve may have an [excuse](super::excuses). Its *control*, the same disk
+//! without the excused damage, comes before all other disks, even if the search has had its time.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
@@ -33,13 +34,14 @@ use super::untried::Untried;
 const UNRECORDED_RECOVERY: &str =
     "a recovery was not crashed, because it could not be recorded completely";
 
-/// How long the crashes that are left may be counted. A plan can have millions.
+/// The time limit for counting the crashes that are left. A plan can have millions.
 const COUNTING_TIME: Duration = Duration::from_millis(300);
 
-/// A case is confirmed on two disks with two starts each. As much again is the margin.
+/// The number of starts to reserve for confirming a case: two disks with two starts each, and as
+/// many again as a margin.
 const STARTS_TO_CONFIRM: u32 = 8;
 
-/// A refusal and its control have two starts each.
+/// The number of starts to reserve for proving an excuse: two each for the refusal and its control.
 const STARTS_TO_PROVE: u32 = 4;
 
 /// The times by which a search decides when to end.
@@ -50,7 +52,7 @@ pub struct SearchTimes {
     pub enough: Duration,
     /// The end of `--for`, if it was given.
     pub deadline: Option<Instant>,
-    /// The time of a start so far, and the system's limit for it.
+    /// The time that a start has taken so far, and the system's limit for a start.
     pub start: Duration,
     pub restart_limit: Duration,
 }
@@ -60,19 +62,19 @@ pub enum Job {
     Restart(u64, Box<TrialDisk>),
     /// Record the recovery from this crash.
     Record(CrashState, DiskImage),
-    /// Another cluster's result may bring more work.
+    /// Wait, since another cluster's result may bring more work.
     Wait,
 }
 
 /// A scenario whose disk is to be tried.
 struct Trial {
     scenario: Scenario,
-    /// The refusal of which it is the control, if it is one.
+    /// The refusal for which this trial is the control, if any.
     refusal: Option<CrashCase>,
 }
 
 enum DiskStatus {
-    /// A cluster is restarting on it. These trials wait for the result.
+    /// A cluster is restarting on the disk. These trials wait for the result.
     Running(Vec<Trial>),
     Tried(Restart),
 }
@@ -83,12 +85,14 @@ pub struct Search<'a> {
     plan: CrashPlan<'a>,
     recoveries: Recoveries,
     crashes_recoveries: bool,
-    /// Many crashes leave the same disk, and differ in what was acknowledged.
+    /// The disks by their fingerprints. Many crashes leave the same disk, and differ only in which
+    /// writes were acknowledged.
     disks: HashMap<u64, DiskStatus>,
     hasher: RandomState,
     /// The refusals whose controls have not been handed out.
     refusals: VecDeque<CrashCase>,
-    /// Whether a node has refused zeros. It will do so again, and each time needs another control.
+    /// True if a node has refused a disk with zeros. It will do so again, and each refusal needs
+    /// another control.
     has_refused_zeros: bool,
     /// The crash points for which a disk has been handed out, and those with a result.
     begun: BTreeSet<usize>,
@@ -99,7 +103,7 @@ pub struct Search<'a> {
     search_began: Instant,
     /// The number of scenarios with a result.
     judged: u32,
-    /// Whether no step was left to hand out.
+    /// True if no job was left to hand out.
     has_run_dry: bool,
 }
 
@@ -134,7 +138,7 @@ impl<'a> Search<'a> {
         self.recoveries.add_first_start(&self.run.recording);
     }
 
-    /// `None` if the search is over.
+    /// Returns the next job for a cluster, or `None` if the search is over.
     pub fn next_job(&mut self) -> anyhow::Result<Option<Job>> {
         loop {
             if let Some(job) = self.next_control()? {
@@ -161,6 +165,7 @@ impl<'a> Search<'a> {
                 }
             };
 
+            // A disk that is already known needs no job, so the loop goes on to the next.
             if job.is_some() {
                 self.running_jobs += 1;
                 self.is_turn_of_recoveries ^= true;
@@ -174,7 +179,7 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
-    /// `None` if no refusal waits for a control that needs a restart of its own.
+    /// Returns the restart for the next control, or `None` if no waiting refusal needs one.
     fn next_control(&mut self) -> anyhow::Result<Option<Job>> {
         while let Some(refusal) = self.refusals.pop_front() {
             let (refused, _) = refusal.origin.as_ref().expect("the search found this case");
@@ -204,7 +209,8 @@ impl<'a> Search<'a> {
         is_enough && self.times.began.elapsed() > self.times.enough
     }
 
-    /// Whether the time that is left is needed to confirm the cases so far, or to prove an excuse.
+    /// Returns whether the remaining time is needed to confirm the cases so far, or to prove an
+    /// excuse.
     fn is_near_deadline(&self) -> bool {
         let Some(deadline) = self.times.deadline else {
             return false;
@@ -231,7 +237,8 @@ impl<'a> Search<'a> {
         self.begun.len() == self.plan.points
     }
 
-    /// Once each crash point has had a disk, recoveries get every other restart.
+    /// Chooses the next scenario or recording. Once each crash point has had a disk, recoveries get
+    /// every other restart.
     fn next_step(&mut self) -> Option<RecoveryJob> {
         if self.is_turn_of_recoveries
             && self.has_begun_all_points()
@@ -248,10 +255,11 @@ impl<'a> Search<'a> {
         Some(RecoveryJob::Try(Scenario::of(crash)))
     }
 
-    /// `None` if the trial's disk needs no restart of its own.
+    /// Returns the restart for a trial, or `None` if the same disk is being tried or has been
+    /// tried.
     fn job_for(&mut self, trial: Trial, disk: TrialDisk) -> anyhow::Result<Option<Job>> {
         let files = disk.image.fingerprints(&self.run.recording.folders);
-        // A restart that waits for stale reads serves only crashes after the same writes.
+        // A restart that waits for stale reads can be shared only by crashes after the same writes.
         let workload = self.run.plan.load.workload;
         let writes = disk
             .before
@@ -312,7 +320,9 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Counts a scenario that has a result, and records its violation, if any.
     fn count(&mut self, scenario: &Scenario, case: Option<CrashCase>) {
+        // A stopped checker proves nothing, so the scenario stays untried.
         if case.is_none() && are_checkers_stopped() {
             return;
         }
@@ -330,12 +340,14 @@ impl<'a> Search<'a> {
         }
 
         let Some(case) = case else { return };
+        // A refusal that may be excused waits for its control.
         if !case.is_counted {
             self.has_refused_zeros |= case.claimed_excuse() == Excuse::Zeros;
             self.refusals.push_back(case);
             return;
         }
 
+        // Print the first clear violation at once, since the search goes on.
         let is_first = self
             .report
             .cases
@@ -363,10 +375,12 @@ impl<'a> Search<'a> {
         self.report.crash_points = tried as u64;
         self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
         self.report.services = self.count_points_by_service();
-        // Each call of another service changes what a crash leaves, and only its syncs are points.
+        // With services, the search is never exhaustive: each call of another service changes what
+        // a crash leaves, but only its syncs are crash points.
         self.report.is_exhaustive &= self.report.services.is_empty();
 
-        // One round ends by request, and not for lack of time.
+        // A search of one round has an `enough` of zero. It ends by request, and not for lack of
+        // time.
         let has_run_out =
             self.is_near_deadline() || !self.times.enough.is_zero() && self.is_time_up();
         if has_run_out && !(self.has_run_dry && tried == points) {

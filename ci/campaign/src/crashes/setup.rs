@@ -26,14 +26,16 @@ use super::trial::TrialCluster;
 use super::untried::Untried;
 use crate::THREADS;
 
-/// All that the first cluster needs for its start.
+/// The inputs for the start of the first cluster.
 pub struct CrashSetup {
     pub plan: Plan,
-    /// The plan with all nodes of the manifest, in case the fewer ones of `plan` do not serve.
+    /// The plan with all nodes of the manifest. It is used if the smaller cluster of `plan` does
+    /// not serve.
     pub whole_cluster: Option<Plan>,
     pub folder: RunFolder,
     pub model: DiskModel,
-    /// Whether this process can create private machines. It must ask before it has threads.
+    /// The result of asking for the right to create private machines. The process must ask before
+    /// it has threads.
     pub rights: std::io::Result<()>,
     /// Set if the command has `--for`.
     pub time_budget: Option<TimeBudget>,
@@ -50,7 +52,7 @@ pub struct TimeBudget {
 }
 
 impl TimeBudget {
-    /// The work that is left if the time is up before the nodes serve for the first time.
+    /// Estimates the remaining work if the time is up before the nodes serve for the first time.
     fn untried_in_first_start(self) -> Untried {
         let spent = self.began.elapsed();
         Untried::before_search(spent, spent, Duration::ZERO, self.writes)
@@ -69,10 +71,10 @@ impl CrashSetup {
         print_first_line(&plan, &folder, &progress);
         let mut report = CrashReport::new(&plan, &folder, self.model);
 
-        // The threads of the runtime inherit the machine, so it comes first.
+        // The threads of the runtime inherit the private machine, so enter it before creating them.
         let machine = enter_machine(self.rights, &folder, &mut report);
         if let Some(machine) = &machine {
-            // Without it, the search only leaves more garbage behind.
+            // A failure is harmless: the search only leaves more garbage behind.
             let _ = machine.isolate_shared_memory(folder.absolute());
         }
         add_plan_notes(&plan, &mut report);
@@ -107,8 +109,9 @@ impl CrashSetup {
     }
 }
 
-/// Waits until the cluster serves. Many a Raft counts votes only when one arrives, and so never elects
-/// a single node. No manifest shows that, so the whole cluster gets a try as well.
+/// Waits until the cluster serves, and falls back on `whole_cluster` if it does not. Many Raft
+/// implementations count votes only when one arrives, and so never elect a single node. No manifest
+/// shows that.
 async fn await_service(
     mut cluster: TrialCluster,
     whole_cluster: Option<Plan>,
@@ -185,8 +188,8 @@ fn add_plan_notes(plan: &Plan, report: &mut CrashReport) {
     }
 }
 
-/// Services and `localhost-ports` need a switch, so for them this runs the program again in a network
-/// of its own, and never returns. Other nodes have addresses of this machine.
+/// Enters the virtual network that services and `localhost-ports` need. For those, runs the program
+/// again in a network of its own, and never returns. Other nodes have addresses of this host.
 pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
     if plan.system.info.stack().is_none() && !plan.system.info.has_localhost_ports() {
         return Ok(plan);
@@ -194,8 +197,8 @@ pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
     net_choice::enter_namespace(plan, false)
 }
 
-/// The campaign without faults, and with as few nodes as the system allows. If its manifest has
-/// more, the second plan has those.
+/// Resolves a plan without faults, and with as few nodes as the system allows. If the manifest has
+/// more nodes, also returns a plan with all of them.
 pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
     if let Some(why) = FaultScope::Disks.lacking(&[]) {
         refuse!("the calls of a node cannot be recorded here: {why}");
@@ -230,8 +233,8 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
     Ok((plan, whole_cluster))
 }
 
-/// Whether a manifest shows that its nodes count on others: it has services or fixed ports, or it gives
-/// them an address such as `{n2}`.
+/// Returns whether a manifest shows that its nodes depend on others: it has services or fixed
+/// ports, or it gives them an address such as `{n2}`.
 fn needs_all_nodes(info: &SystemInfo) -> bool {
     let texts = info.programs().flat_map(|program| {
         let words = program.command.0.iter();
@@ -245,7 +248,7 @@ fn needs_all_nodes(info: &SystemInfo) -> bool {
     info.stack().is_some() || info.has_localhost_ports() || names_peer
 }
 
-/// Refuses a plan whose crashes cannot be recorded or judged.
+/// Refuses a plan whose crashes cannot be recorded or checked.
 pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
     let (name, workload) = (&plan.system.info.name, plan.load.workload.name);
     if plan.system.info.is_remote() {
@@ -271,7 +274,8 @@ pub fn check_support(plan: &Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Whether the answers after a restart are wrong if an acknowledged operation was lost.
+/// Returns whether the responses after a restart would reveal the loss of an acknowledged
+/// operation.
 fn can_show_loss(workload: &WorkloadInfo) -> bool {
     match workload.judge {
         // The nodes need not store anything.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tribunal_terminal::progress::{ProgressLine, redraw};
 
-/// Shorter than the period of any progress line.
+/// The interval between updates. It is shorter than the period of any progress line.
 const TICK: Duration = Duration::from_millis(100);
 
 /// Prints a line that stays. The progress line returns below it.
@@ -19,7 +19,7 @@ pub fn print_above(line: &str) {
     eprintln!("{line}");
 }
 
-/// Shows the time and the latest text until it is dropped.
+/// A progress line that shows the time and the latest text until it is dropped.
 pub struct StatusLine(Option<(Sender<String>, JoinHandle<()>)>);
 
 impl StatusLine {
@@ -50,6 +50,7 @@ impl Drop for StatusLine {
     /// Waits until the line is gone, so that it does not overwrite the report.
     fn drop(&mut self) {
         if let Some((sender, thread)) = self.0.take() {
+            // Closing the channel ends the thread.
             drop(sender);
             let _ = thread.join();
         }

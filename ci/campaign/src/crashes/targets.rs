@@ -1,4 +1,4 @@
-//! Chooses the services whose disks are tried, and their order.
+//! Chooses the services whose disks `tribunal crashes` tries, and their order.
 //!
 //! The other services must go back to the moment of the crash too, or they would know of later
 //! operations. So they are killed there, and lose nothing.
@@ -48,7 +48,8 @@ pub fn check_names(system: &SystemPlan, names: &[String]) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Lets each service lose power at the syncs of the others too. A kill has every call as a point.
+/// Adds crash points, so that each service also loses power at the syncs of the others. With a
+/// kill, every call is a crash point already.
 pub fn add_crash_points(system: &SystemPlan, model: DiskModel, recording: &mut Recording) {
     if model != DiskModel::Kill {
         let stack = system.services();

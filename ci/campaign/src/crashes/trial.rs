@@ -1,4 +1,5 @@
-//! Restarts the nodes on one disk, and reads every key.
+//! Restarts a cluster on a disk that a crash could have left, sends a write, and reads every key.
+//! The search of `tribunal crashes` does this for each disk.
 
 mod catch_up;
 
@@ -41,57 +42,60 @@ use tribunal_workload::ReadProgress;
 
 use self::catch_up::CatchUpTime;
 
-/// The search waits this long for a restart, or [`WAIT_FACTOR`] times as long as the slowest so far.
+/// The shortest wait for a restart. The search waits this long, or [`WAIT_FACTOR`] times as long as
+/// the slowest restart so far.
 pub const WAIT_MIN: Duration = Duration::from_secs(3);
 
-/// Generous, because a timeout that does not repeat makes the verdict unknown.
+/// The wait for a restart, as a multiple of the slowest so far. It is generous, because a timeout
+/// that does not repeat makes the verdict unknown.
 pub const WAIT_FACTOR: u32 = 10;
 
-/// For a crash of the first start, after which a timeout does not count.
+/// The wait factor after a crash of the first start, where a timeout does not count.
 pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 
-/// Gives a start all of the system's own limit.
+/// A wait factor that gives a start all of the system's own limit.
 pub const UNHURRIED_WAIT_FACTOR: u32 = u32::MAX;
 
-/// The requests after a restart begin with a write for each of the two starts on a disk.
+/// The number of writes at the front of `requests`: one for each of the two starts on a disk.
 const WRITES: usize = 2;
 
 /// The operation, its key and its value.
 pub type Request = (String, Value, Value);
 
-/// What clients saw after one start, or why the nodes did not serve.
+/// The clients' events after one start, or the reason why the nodes did not serve.
 type StartResult = Result<Vec<Event>, RestartFailure>;
 
 /// The reason why the nodes did not serve after a start.
 pub struct RestartFailure {
     pub failure: Failure,
-    /// Whether the search stopped waiting before the system's own limit.
+    /// True if the search stopped waiting before the system's own limit.
     pub is_early_timeout: bool,
-    /// Set if that limit passed while the machine withheld time.
+    /// Set if the system's limit passed while the host withheld time.
     pub shortage: Option<Shortage>,
 }
 
-/// What keeps a cluster from serving so far.
+/// The latest reason why a starting cluster does not serve yet.
 #[derive(Default)]
 pub struct Obstacle {
-    /// The node that is not ready. `None` once all are.
+    /// The node that is not ready. `None` once all nodes are ready.
     node: Option<Node>,
     text: String,
 }
 
-/// The consequence of a completion for its request.
+/// The next step for a request after its completion.
 enum RequestProgress {
     Done,
     /// The queue is not empty yet, so the request is sent again.
     Repeat,
-    /// This request reads the rest.
+    /// The response was partial, and this further request reads the rest.
     Continue(Invocation),
-    /// The request had no answer, for this reason.
+    /// The request had no usable response, for this reason.
     Failed(String),
 }
 
 impl RequestProgress {
-    /// The first request after a start is its write, so any answer to it is enough.
+    /// Decides the next step. The first request after a start is its write, for which any response
+    /// is enough.
     fn after(run: &RunState, request: &Invocation, done: Completion, is_first: bool) -> Self {
         let is_draining = !is_first && run.workload().drains() && !run.workload().is_at_rest(&done);
         match done {
@@ -109,23 +113,24 @@ impl RequestProgress {
     }
 }
 
-/// A cluster that restarts again and again.
+/// A cluster that is restarted on one disk after another.
 pub struct TrialCluster {
     pub plan: Plan,
     pub folder: RunFolder,
     pub model: DiskModel,
     pub running: RunningCluster,
     pub recorder: Arc<CallRecorder>,
-    /// Without it, the nodes see the real boot id.
+    /// The private machine of the nodes. Without one, they see the real boot id.
     pub machine: Option<PrivateMachine>,
     pub interrupt: Interrupt,
     /// The operations after each restart: a write for each of the two starts, then the reads.
     pub requests: Vec<Request>,
-    /// The longest successful restart, while the search wants to save time on the others.
+    /// The longest successful restart, by which later waits are shortened. `None` gives a start the
+    /// full limit.
     pub slowest: Option<Duration>,
     pub catch_up_time: CatchUpTime,
     pub header: Header,
-    /// All that clients do. The file of the run only gets the workload.
+    /// All events of the clients. The run's file gets only those of the workload.
     pub events: Receiver<Event>,
 }
 
@@ -136,20 +141,20 @@ pub struct TrialDisk {
     pub before: Option<History>,
     /// The position of the node that crashed.
     pub node: usize,
-    /// Whether the nodes are killed after their answers, and must give them again.
+    /// True if the nodes are killed after their responses, and must give them again.
     pub starts_twice: bool,
-    /// How many times as long as the slowest restart so far a start may take.
+    /// The time that a start may take, as a multiple of the slowest restart so far.
     pub wait_factor: u32,
 }
 
 /// The result of the starts on one disk.
 #[derive(Default)]
 pub struct Restart {
-    /// What clients saw after each start in which the nodes served.
+    /// The clients' events after each start in which the nodes served.
     pub answers: Vec<Vec<Event>>,
-    /// Why the nodes did not serve in the last start.
+    /// The reason why the nodes did not serve in the last start.
     pub failure: Option<RestartFailure>,
-    /// The sentence about calls that the harness has refused, if it has.
+    /// A sentence about calls that the harness has refused, if there were any.
     pub refusal: Option<&'static str>,
 }
 
@@ -167,7 +172,7 @@ pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
     (1..=nodes).map(data_folder).collect()
 }
 
-/// Adds to a node's failure that the harness has refused one of its calls, if it has.
+/// Adds a sentence to a node's failure if the harness has refused one of its calls.
 pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Error {
     match recorder.refusal() {
         Some(refusal) => usage(format!("{error:#}\n{refusal}")),
@@ -198,7 +203,7 @@ impl TrialCluster {
         };
         let running = start.run(system, &mut interrupt).await?;
 
-        // The recorder keeps writing, to a file without a name.
+        // No history file is wanted. The recorder keeps writing, to a file without a name.
         fs::remove_file(folder.history())?;
 
         let recorder = running.live.recorder();
@@ -252,7 +257,7 @@ impl TrialCluster {
             );
             return Err(with_refusal(usage(why), &self.recorder));
         }
-        // The operations so far belong to the start.
+        // Discard the events so far, which belong to the start.
         self.events.try_iter().for_each(drop);
         Ok(())
     }
@@ -261,16 +266,18 @@ impl TrialCluster {
         self.running.live.stop_all().await;
     }
 
+    /// Generates the requests that are sent after every restart.
     pub fn draw_requests(&mut self) {
         let run = &self.running.live.run;
         let mut workload = run.workload();
-        // A dequeue without an answer could hide a lost element.
+        // Never choose a dequeue as the write. Without a response, it could hide a lost element.
         let reads = workload.final_reads();
         let eventual_reads = workload.eventual_reads();
         let drains = workload.drains();
         let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
 
-        // A node that accepts a write has finished its recovery, and has a recent snapshot.
+        // The writes come first: a node that accepts a write has finished its recovery, and has a
+        // recent snapshot.
         let writes = [(); WRITES].map(|()| {
             let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
             let write = fresh.or_else(|| (0..1000).map(|_| workload.next(0)).find(is_write));
@@ -285,7 +292,7 @@ impl TrialCluster {
         self.running.live.kill_all().await;
     }
 
-    /// The processor time of the nodes since their last start.
+    /// Returns the processor time of the nodes since their last start.
     pub fn cpu_time(&self) -> Duration {
         let (host, nodes) = (&self.running.live.host, 1..=self.plan.system.nodes);
         nodes.filter_map(|node| host.cpu_time(node)).sum()
@@ -301,6 +308,7 @@ impl TrialCluster {
         let mut restart = Restart::default();
         for start in 0..=usize::from(disk.starts_twice) {
             self.kill().await;
+            // Each start has its own write, followed by all reads.
             let write = self.requests.get(start).into_iter();
             let requests = Vec::from_iter(write.chain(self.requests.iter().skip(WRITES)).cloned());
             let started = self.start_again(disk.node, requests, disk.wait_factor);
@@ -317,7 +325,8 @@ impl TrialCluster {
             if let Some(before) = &disk.before {
                 let earlier = restart.answers.concat();
                 let mut interrupt = self.interrupt.clone();
-                // Reads that had no time to catch up would look like a loss.
+                // Drop the restart on an interrupt. Reads that had no time to catch up would look
+                // like a loss.
                 restart.failure = tokio::select! {
                     biased;
                     () = interrupt.wait() => return Ok(None),
@@ -364,7 +373,8 @@ impl TrialCluster {
         data_folders(self.folder.absolute(), self.plan.system.nodes)
     }
 
-    /// Kills the nodes, and leaves their machine as the crash with this disk would.
+    /// Kills the nodes and writes this disk. After a power failure, also changes the boot id, as a
+    /// reboot would.
     async fn put_in_place(&self, image: &DiskImage) -> anyhow::Result<()> {
         self.kill().await;
         let written = image.write(&self.data_folders());
@@ -388,6 +398,7 @@ impl TrialCluster {
     ) -> anyhow::Result<Option<StartResult>> {
         let live = Arc::clone(&self.running.live);
         let nodes = live.nodes();
+        // Discard the logs, exits and events of earlier starts.
         for node in &nodes {
             File::create(self.folder.node(*node).join("log"))?;
         }
@@ -397,7 +408,8 @@ impl TrialCluster {
         let (whole_limit, began) = (self.restart_limit(), Instant::now());
         let shorten = |slowest: Duration| whole_limit.min(WAIT_MIN.max(wait_factor * slowest));
         let limit = self.slowest.map_or(whole_limit, shorten);
-        // An early timeout proves nothing anyway, and most starts have one.
+        // Watch the host only if the start gets the full limit. Most starts get less, and their
+        // timeouts prove nothing anyway.
         let is_early_timeout = limit < whole_limit;
         let machine = if is_early_timeout {
             None
@@ -459,12 +471,13 @@ impl TrialCluster {
     }
 }
 
+/// Returns the cause of a failure from a node's log, or else the log's last lines.
 fn last_words(live: &LiveCluster, node: Node) -> String {
     let lines = live.last_lines(node);
     cause_in(&lines).unwrap_or_else(|| joined(log_tail(lines, 2), "\n  "))
 }
 
-/// The failure of a node that has ended for good. `what` says how far it has come.
+/// Returns the failure of a node that has ended for good. `what` says how far the node got.
 fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> RestartFailure {
     let (name, exit, cause) = (
         node_name(event.node),
@@ -479,7 +492,7 @@ fn describe_exit(live: &LiveCluster, event: &ExitEvent, what: &str) -> RestartFa
     }
 }
 
-/// Repeats each request until a node answers it.
+/// Repeats each request until a node responds to it.
 async fn send_requests(
     run: &RunState,
     requests: Vec<Request>,
@@ -497,7 +510,7 @@ async fn send_requests(
                 refuse!("{why}");
             }
 
-            // The write may take effect, so it cannot be repeated.
+            // A write with an unknown outcome may take effect, so it cannot be repeated.
             let is_open = place == 0 && matches!(done, Completion::Info(_));
             let why = match RequestProgress::after(run, &request, done, place == 0) {
                 RequestProgress::Done => break,

@@ -1,4 +1,4 @@
-//! The work that `--for` left undone, and the time that it would need.
+//! The work that `--for` left undone in `tribunal crashes`, and the time that it would need.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,10 +6,10 @@ use std::time::Duration;
 use serde::Serialize;
 use tribunal_terminal::units::{Time, plural, with_commas};
 
-/// Estimates get this factor, so that the advice works on a machine that is a little slower.
+/// The factor on estimates, so that the advice works on a host that is a little slower.
 const MARGIN: f64 = 1.5;
 
-/// No restart with its reads is expected to be quicker before one was measured.
+/// The shortest time assumed for a restart with its reads, before one has been measured.
 const RESTART_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Serialize)]
@@ -20,14 +20,14 @@ pub struct Untried {
     pub crashes: Option<u64>,
     /// False if there are more crashes than were counted.
     pub is_count_complete: bool,
-    /// An estimate of the `--for` in which each crash point gets a disk, if some had none. Otherwise
-    /// of that for all crashes that were counted.
+    /// An estimate of the `--for` that gives each crash point a disk. If all have had one, the
+    /// estimate is for all crashes that were counted.
     pub seconds_needed: f64,
 }
 
 impl Untried {
-    /// Nothing was tried, because the time was up after `spent`, before the end of the recording.
-    /// Each write brings about one crash point, which costs a start.
+    /// Estimates the work if the time was up after `spent`, before the end of the recording. Each
+    /// write brings about one crash point, which costs a start.
     pub fn before_search(
         spent: Duration,
         start: Duration,
@@ -44,7 +44,8 @@ impl Untried {
         }
     }
 
-    /// The search has left these crash points and crashes, of which each takes `per_crash`.
+    /// Estimates the work if the search has left these crash points and crashes, of which each
+    /// takes `per_crash`.
     pub fn in_search(
         spent: Duration,
         per_crash: Duration,
@@ -66,7 +67,7 @@ impl Untried {
         }
     }
 
-    /// Whether each crash point has had a disk, which a valid verdict needs.
+    /// Returns whether each crash point has had a disk, which a valid verdict needs.
     pub fn has_tried_all_points(&self) -> bool {
         self.crash_points == Some(0)
     }

@@ -5,12 +5,12 @@ pub use super::scripted_cluster::follow_scripts;
 pub use tribunal_nemesis::loopback::lacking as lacking_addresses;
 use tribunal_nemesis::process::try_user;
 
-/// Whether this platform can run nodes.
+/// Succeeds, since this platform can run nodes.
 pub fn check_platform() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Why a node cannot run as another user than root.
+/// Returns the reason, if any, why a node cannot run as a user other than root.
 pub fn lacking_user() -> Option<String> {
     try_user().err().map(|error| error.to_string())
 }

@@ -1,6 +1,8 @@
-//! The plans with which the search begins, and the ways to reduce one.
+//! The candidate plans of `shrink`: those with which its search begins, and the ways to make a plan
+//! smaller.
 //!
-//! Each has a list of scripts, which it repeats until it fails or its time is up.
+//! Each plan has a list of scripts, which it repeats until it fails or its time is up. A *suspect*
+//! is a script that may have caused the original failure.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -17,21 +19,22 @@ use tribunal_workload::Sizes;
 
 use crate::suspects::FailedScripts;
 
-/// The rounds in a first try of the likeliest suspect, and of the others. Twelve show nine in ten of the
-/// bugs that one round in five has.
+/// The number of rounds in a first try of the likeliest suspect, and of the others. If a bug shows
+/// in one round of five, twelve rounds reveal it nine times in ten.
 const FIRST_ROUNDS: u32 = 12;
 const FURTHER_ROUNDS: u32 = 4;
 
-/// Quick scripts get more rounds, which cost less than another start of the nodes.
+/// The shortest time of a first try. Quick scripts get more rounds, which cost less than another
+/// start of the nodes.
 const FIRST_TRY_MIN: Duration = Duration::from_secs(10);
 
-/// A round without faults, in which clients have time to interact.
+/// The length of a round without faults, in which clients have time to interact.
 const CALM_ROUND: Duration = Duration::from_secs(1);
 
 /// The smallest cluster that has a minority.
 const FEW_NODES: Node = 3;
 
-/// Ways to leave out what a failure may not need.
+/// The changes that remove parts of a plan which a failure may not need.
 pub const SIMPLIFICATIONS: [fn(&mut Plan); 5] = [
     remove_commands,
     |plan| plan.load.pressure = Time::default(),
@@ -41,7 +44,8 @@ pub const SIMPLIFICATIONS: [fn(&mut Plan); 5] = [
     |plan| plan.faults.kinds = List(Playlist::new(scripts_of(plan).to_vec()).kinds()),
 ];
 
-/// Each suspect alone, then the suspects in their order, and last all scripts for the original `load`.
+/// Returns the plans to try first: each suspect by itself, then the suspects in their original
+/// order, and last all scripts for the original time `load`.
 pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Vec<Plan> {
     let mut tries = Vec::new();
     let mut rounds = FIRST_ROUNDS;
@@ -69,13 +73,13 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
     plans
 }
 
-/// Commands go only all together.
+/// Removes the steps that run commands, either all of them or none.
 fn remove_commands(plan: &mut Plan) {
     let mut places = Vec::new();
     for (index, script) in scripts_of(plan).iter().enumerate() {
         for (position, step) in script.steps.iter().enumerate() {
             match step {
-                // It may need a command, as a new member does.
+                // A start may need a command, as a new member does.
                 Step::Start(_) if step.is_opaque() || !script.down.is_empty() => return,
                 _ if step.is_opaque() => places.push((index, position)),
                 _ => {}
@@ -89,7 +93,8 @@ fn remove_commands(plan: &mut Plan) {
     }
 }
 
-/// An `expect` may also be about what the load or the maintenance does.
+/// Returns whether any script has an `expect`. Such a step may also depend on the load or the
+/// maintenance.
 pub fn has_expectation(plan: &Plan) -> bool {
     scripts_of(plan)
         .iter()
@@ -102,12 +107,13 @@ pub fn scripts_of(plan: &Plan) -> &[Script] {
     playlist.map_or(&[], |it| &it.scripts)
 }
 
+/// Returns the plan with these scripts, which it repeats for its time if they can be repeated.
 pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
     scripts.retain(|script| !script.steps.is_empty());
     if scripts.is_empty() {
         scripts.push(Script::generated("load", vec![Step::Sleep(CALM_ROUND)]));
     }
-    // Commands may not bear another pass.
+    // Commands with lasting changes may not work in a second pass.
     if scripts.iter().any(Script::leaves_changes) {
         return plan.with_playlist(Playlist::new(scripts), None);
     }
@@ -118,6 +124,8 @@ pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
     plan.with_playlist(Playlist::new(scripts), Some(plan.time.length))
 }
 
+/// Returns the plan without a range of its scripts. They stay if a later `expect` may depend on
+/// them.
 pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
     let mut scripts = scripts_of(plan).to_vec();
     let has_later_expect = scripts[group.end..]
@@ -130,13 +138,14 @@ pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
     with_scripts(plan, scripts)
 }
 
-/// The steps that may be dropped, each as the index of its script and its position.
+/// Returns the steps that may be dropped, each as the index of its script and its position.
 ///
-/// A heal goes only with its fault. So no wait ever has more nodes away than it had, and a fixed system
-/// can still meet it. A failover is always awaited, or the test would depend on the speed of its host.
+/// A heal is dropped only together with its fault. So no wait ever has more nodes away than it had,
+/// and a fixed system can still meet it. A failover is always awaited, or the test would depend on
+/// the speed of its host.
 ///
-/// An `expect` keeps all steps before it. Without one that it needs, it would fail on a fixed system too,
-/// and no run on this one can show that.
+/// An `expect` keeps all steps before it. Without a step that it needs, it would fail on a fixed
+/// system too, and no run on the broken system can show that.
 pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
     let mut places = Vec::new();
     for (index, script) in scripts_of(plan).iter().enumerate() {
@@ -158,7 +167,7 @@ pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
     places
 }
 
-/// The same in groups: each fault with the waits that follow it.
+/// Returns the droppable steps in groups: each fault with the waits that follow it.
 pub fn droppable_faults(plan: &Plan) -> Vec<Vec<(usize, usize)>> {
     let scripts = scripts_of(plan);
     let places = droppable_steps(plan);
@@ -168,7 +177,7 @@ pub fn droppable_faults(plan: &Plan) -> Vec<Vec<(usize, usize)>> {
     groups.map(<[_]>::to_vec).collect()
 }
 
-/// The places must be in order.
+/// Returns the plan without the steps at these places, which must be in order.
 pub fn without_steps(plan: &Plan, places: &[(usize, usize)]) -> Plan {
     let mut scripts = scripts_of(plan).to_vec();
     for (index, position) in places.iter().rev() {
@@ -198,7 +207,7 @@ pub fn remove_idle_steps(script: &mut Script, nodes: Node) {
     }
 }
 
-/// A step that has lost its purpose with another one.
+/// Returns the position of a step that has lost its purpose because another step was dropped.
 fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
     let steps = &script.steps;
     if let Err(wrong) = Outline::of(script, nodes) {
@@ -209,6 +218,8 @@ fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
     (first..steps.len()).find(|position| {
         let (earlier, later) = (&steps[..*position], &steps[position + 1..]);
         match &steps[*position] {
+            // Idle are a name that no later step uses, a heal at the very end, and a wait for a
+            // failover with no action since the last such wait.
             Step::Name(naming) => later.iter().all(|it| !it.mentions(&naming.name)),
             Step::Heal(_) => later.is_empty(),
             step if awaits_failover(step) => {
@@ -220,6 +231,7 @@ fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
     })
 }
 
+/// Shifts the times of all faults, so that the first begins at once.
 fn start_timed_faults_early(steps: &mut [Step]) {
     let times = steps.iter().filter_map(Step::fault).map(|it| it.at);
     let first = times.min().flatten().unwrap_or_default();
@@ -232,7 +244,8 @@ fn awaits_failover(step: &Step) -> bool {
     matches!(step, Step::Await(wait) if wait.condition.is_takeover())
 }
 
-/// `None` for services, whose nodes stay as they are.
+/// Returns the plan with only three nodes, if it can have fewer. The nodes of services stay as they
+/// are.
 pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
     let info = &plan.system.info;
     if plan.system.nodes <= FEW_NODES || info.stack().is_some() || info.is_remote() {
@@ -241,12 +254,13 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
 
     let mut scripts = scripts_of(plan).to_vec();
     for script in &mut scripts {
-        // A command may count on any node.
+        // A command may rely on any node.
         let steps = &mut script.steps;
         if steps.iter().any(Step::is_opaque) || !script.down.is_empty() {
             return None;
         }
 
+        // Aim the faults of each removed node at one of the remaining nodes.
         for gone in FEW_NODES + 1..=plan.system.nodes {
             let heir = (gone - 1) % FEW_NODES + 1;
             rename_target(steps, &node_name(gone), &node_name(heir));
@@ -289,7 +303,7 @@ mod tests {
         assert_eq!(without_scripts(&plan, 0..1), plan);
         assert_eq!(with_few_nodes(&plan), None);
 
-        // If the failure needs no `expect`, the rest is free.
+        // If the failure needs no `expect`, the other steps may be dropped.
         let mut without_it = without_steps(&plan, &[(1, 2)]);
         assert_eq!(droppable_steps(&without_it), [(1, 0)]);
         remove_commands(&mut without_it);

@@ -20,25 +20,26 @@ use super::candidates::{
 };
 use super::tally::RunTally;
 
-/// A plan that is four times slower gets through so many runs in fewer than one of ten cases.
+/// The number of runs in which a plan must fail to be kept. A plan that is four times slower gets
+/// through them in fewer than one of ten cases.
 const RUNS_TO_KEEP: u32 = 3;
 
-/// Times to a failure scatter widely. On average, a smaller plan may be slower by this factor and this
-/// margin. A single run may take twice that.
+/// The factor and the margin by which a smaller plan may fail more slowly, on average. Times to a
+/// failure scatter widely, so a single run may take twice that.
 const SLOWDOWN_MAX: f64 = 1.2;
 const MARGIN: Duration = Duration::from_millis(500);
 
 /// The time of a load before its first round.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// A failure that takes longer is worth a try of the other suspects.
+/// The time to a failure beyond which the other suspects are worth a try.
 const SLOW_FAILURE: Duration = Duration::from_secs(8);
 
 pub trait PlanRunner {
     /// Runs a plan once, if there is time left for `spare` more runs.
     fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome;
     fn begin_step(&mut self, name: &'static str);
-    /// The index of the script in which a run of the last kept plan has failed.
+    /// Returns the index of the script in which a run of the last kept plan has failed.
     fn failed_script(&self) -> Option<usize>;
     /// Reports whether the search keeps this plan.
     fn on_decision(&mut self, plan: &Plan, tally: RunTally, is_kept: bool);
@@ -56,10 +57,11 @@ pub enum PlanOutcome {
 #[derive(Debug)]
 pub struct SmallestPlan {
     pub plan: Plan,
-    /// Its number among the kept plans, from 0.
+    /// The plan's number among the kept plans, from 0.
     pub number: usize,
     pub tally: RunTally,
-    /// Only the first failing plan can be left without being one.
+    /// True if the plan works as a reliable test. Only the first failing plan can be returned
+    /// without being one.
     pub is_test: bool,
 }
 
@@ -73,7 +75,8 @@ struct Shrinker<'a, T> {
     rejected: Vec<Plan>,
 }
 
-/// Reduces the first of these plans that fails, with at most `tries` runs each. `None` if none does.
+/// Reduces the first of these plans that fails, with at most `tries` runs each. Returns `None` if
+/// none fails.
 pub fn find_smallest(
     runner: &mut impl PlanRunner,
     first_tries: &[Plan],
@@ -82,7 +85,7 @@ pub fn find_smallest(
     let (index, mut tally) = find_failing(runner, first_tries, tries)?;
     let plan = &first_tries[index];
 
-    // One lucky run would set a time that no other plan can meet.
+    // Run the plan a few more times. One lucky run would set a time that no other plan can meet.
     while tally.runs < RUNS_TO_KEEP.min(tries)
         && tally.time_to_fail() < SLOW_FAILURE
         && let PlanOutcome::Ran(run) = runner.run(plan, 0)
@@ -102,6 +105,7 @@ pub fn find_smallest(
     Some(search.confirm_best())
 }
 
+/// Runs the plans in turn until one fails, and returns its index and its tally.
 fn find_failing(
     runner: &mut impl PlanRunner,
     plans: &[Plan],
@@ -139,7 +143,7 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             self.drop_groups(|plan| scripts_of(plan).len(), without_scripts)?;
         }
 
-        // This speeds up all later runs.
+        // Simplify the load before dropping faults, since that speeds up all later runs.
         self.runner.begin_step("a plainer load");
         if !has_expectation(self.best()) {
             self.simplify_load()?;
@@ -169,7 +173,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         &self.kept[self.kept.len() - 1].0
     }
 
-    /// The shorter of the best plan's time and the first one's, so that small losses do not add up.
+    /// Returns the time to a failure that a smaller plan is compared with. It is the shorter of the
+    /// best plan's and the first plan's, so that small slowdowns do not add up.
     fn time_to_fail(&self) -> Duration {
         let [first, best] = [0, self.kept.len() - 1].map(|it| self.kept[it].1.time_to_fail());
         first.min(best)
@@ -179,7 +184,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         self.try_within(plan, self.time_to_fail().mul_f64(SLOWDOWN_MAX) + MARGIN)
     }
 
-    /// Whether a plan always fails, on average within this time. If so, it becomes the best one.
+    /// Returns whether a plan always fails, on average within the time `mean`. If so, it becomes
+    /// the best plan.
     fn try_within(&mut self, plan: Plan, mean: Duration) -> Result<bool, TimeUp> {
         if plan == *self.best() || self.rejected.contains(&plan) {
             return Ok(false);
@@ -210,7 +216,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         Ok(is_kept)
     }
 
-    /// A violation that only the final reads show does not end its load, so halving must find its time.
+    /// Halves the time of the load while the plan still fails. A violation that only the final
+    /// reads show does not end its load early, so only halving finds the time that it needs.
     fn drop_rounds(&mut self) -> Result<(), TimeUp> {
         loop {
             let (mut plan, tally) = self.kept[self.kept.len() - 1].clone();
@@ -226,8 +233,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         }
     }
 
-    /// Tries this script alone, and then without the later ones. A run that stops at its violation shows
-    /// the cause more clearly than the original.
+    /// Tries only the script at `index`, and then that script with the earlier ones. A run that
+    /// stops at its violation shows the cause more clearly than the original.
     fn narrow_to(&mut self, index: usize) -> Result<(), TimeUp> {
         let until_it = without_scripts(self.best(), index + 1..scripts_of(self.best()).len());
         if !self.try_plan(without_scripts(&until_it, 0..index))? {
@@ -236,7 +243,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         Ok(())
     }
 
-    /// Most failures need none of it, so all of it goes first.
+    /// Tries all `SIMPLIFICATIONS` at once, since most failures need none of those parts, and then
+    /// each by itself.
     fn simplify_load(&mut self) -> Result<(), TimeUp> {
         let each = SIMPLIFICATIONS.chunks(1);
         for changes in [&SIMPLIFICATIONS[..]].into_iter().chain(each) {
@@ -247,8 +255,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         Ok(())
     }
 
-    /// Drops all items, then halves, quarters and so on. The last ones go first, because they may only
-    /// come after the violation.
+    /// Tries to drop all items, then halves, quarters and so on. The last items go first, because
+    /// they may come only after the violation.
     fn drop_groups(
         &mut self,
         count: fn(&Plan) -> usize,
@@ -267,8 +275,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         Ok(())
     }
 
-    /// Measures the smallest plan with new runs, because those that chose it were its lucky ones. If it
-    /// is no reliable test after all, the previous plan counts.
+    /// Measures the smallest plan with new runs, because the runs that chose it were its lucky
+    /// ones. If it is no reliable test after all, falls back on the previous plan.
     fn confirm_best(mut self) -> SmallestPlan {
         self.runner.begin_step("how often it fails");
         loop {

@@ -1,4 +1,5 @@
-//! The runs of one plan, and the number of rounds that make it a reliable test.
+//! Counts the runs of one plan during `shrink`, and computes how many rounds make the plan a
+//! reliable test.
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -13,26 +14,29 @@ use crate::suspects::BETWEEN_ROUNDS;
 /// The share of its runs in which a test may miss its bug.
 const MISS_CHANCE: f64 = 0.01;
 
-/// A plan is chosen because it has failed, so its first failures may be luck.
+/// The number of failures from which a plan's rate is trusted. A plan is chosen because it has
+/// failed, so its first failures may be luck.
 const FAILS_FOR_PROMISE: u32 = 3;
 
-/// The rate may be lower on another host. Up to these limits, more rounds are a cheap margin.
+/// The fewest rounds and the shortest time of a test. The rate may be lower on another host, and up
+/// to these limits more rounds are a cheap margin.
 const ROUNDS_MIN: u32 = 10;
 const TEST_TIME_MIN: Duration = Duration::from_secs(10);
 
-/// A test has so many times the contention in which its bug has shown, because rounds add none.
+/// The factor on the burst of contention, for a bug that showed before the first round. More rounds
+/// would add no contention.
 const PRESSURE_FACTOR: u32 = 5;
 
-/// Even a round of no length has its calm.
+/// The shortest time assumed for a round. Even a round of no length has its calm period.
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RunTally {
     pub runs: u32,
     pub fails: u32,
-    /// Those that stopped at another kind of violation of the same checker.
+    /// The failures that were another kind of violation of the same checker.
     pub other_kinds: u32,
-    /// Those that came before the first round.
+    /// The failures that came before the first round.
     pub early_fails: u32,
     /// The rounds that have met their waits, and the others.
     pub rounds: u32,
@@ -46,17 +50,19 @@ impl RunTally {
         self.time / self.fails.max(1)
     }
 
-    /// Otherwise its script would often be given up once the bug is fixed.
+    /// Returns whether at most a third of the rounds missed a wait. Otherwise the script would
+    /// often be given up once the bug is fixed.
     pub fn meets_its_waits(self) -> bool {
         2 * self.missed_rounds <= self.rounds
     }
 
-    /// Whether its rate says how often a test will fail.
+    /// Returns whether there were enough failures to predict how often a test will fail.
     pub fn has_known_rate(self) -> bool {
         self.fails >= FAILS_FOR_PROMISE
     }
 
-    /// The time of a test in which no round fails, if each of its runs also takes `overhead`.
+    /// Returns the time of a test in which no round fails, if each of its runs also takes
+    /// `overhead`.
     pub fn time_to_pass(self, test: &Plan, overhead: Duration) -> Duration {
         let passes = test.faults.playlist.as_ref().map_or(1, |it| it.repeat);
         let rounds: u32 = scripts_of(test).iter().map(|it| it.rounds).sum();
@@ -75,7 +81,8 @@ impl RunTally {
         ROUND_TIME_MIN.max(self.time / self.rounds.max(1))
     }
 
-    /// The number of seeds for a test whose rounds are no new tries.
+    /// Returns the number of seeds that a test needs if its scripts cannot be repeated within a
+    /// run. Otherwise `None`.
     pub fn runs_needed(self, plan: &Plan) -> Option<u32> {
         let has_one_try = scripts_of(plan).iter().any(|it| !it.can_be_repeated());
         has_one_try.then(|| tries_needed(self.fails, self.runs))
@@ -89,7 +96,7 @@ impl RunTally {
         tries_needed(self.fails, self.rate().rounds).max(cheap)
     }
 
-    /// The plan with enough rounds in place of its time.
+    /// Returns the plan with enough rounds for a reliable test, in place of its time.
     pub fn make_test(self, plan: &Plan) -> Plan {
         let mut playlist = Playlist::new(scripts_of(plan).to_vec());
         playlist.failed = Some(self.rate());
@@ -114,8 +121,9 @@ impl RunTally {
     }
 }
 
-/// Few tries leave a rate uncertain. Laplace's rule of succession allows for that: each try that passes
-/// makes the next pass more likely.
+/// Returns the number of tries after which the chance to miss the failure is below `MISS_CHANCE`.
+/// Few tries leave a rate uncertain. Laplace's rule of succession allows for that: each try that
+/// passes makes the next pass more likely.
 fn tries_needed(fails: u32, tries: u32) -> u32 {
     let (mut needed, mut miss_chance) = (0, 1.0);
     while miss_chance > MISS_CHANCE {

@@ -1,8 +1,9 @@
-//! Common moments at which a crash does harm only now and then.
+//! Drills: runs of a soak that kill a node many times at the same few *moments* (kinds of file
+//! operation). A crash at these moments does harm only now and then.
 //!
-//! They come too often to rank as rare, and are too short for a random fault. So each drill has a turn
-//! of its own, and kills a node many times at the same few moments. Every soak has its drills again,
-//! since their kills may meet other timing.
+//! The moments come too often to rank as rare, and are too short for a random fault to hit. So each
+//! drill has a turn of its own. Every soak has its drills again, since their kills may meet other
+//! timing. A *lead* is the node, load and outage under which moments were seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -22,25 +23,30 @@ use tribunal_workload::Sizes;
 use super::ranking::kinds_at;
 use super::sightings::LeadSightings;
 
-/// A file that appears only once may belong to the start of the load.
+/// The fewest sightings of a file operation that count as a rollover. A file that appears only once
+/// may belong to the start of the load.
 const ROLLOVER_SIGHTINGS_MIN: u64 = 2;
 
-/// The backlog must take longer to apply than a store waits between flushes: 100 ms, for etcd.
+/// The length of the outage before a catch-up. The backlog must take longer to apply than a store
+/// waits between flushes: 100 ms, for etcd.
 const BACKLOG_SECONDS: u16 = 5;
 
-/// A kill must leave a flush from within the catch-up, and a flush may take two syncs: data, then header.
+/// The positions of the sync at which a catch-up is killed. A kill must leave a flush from within
+/// the catch-up, and a flush may take two syncs: data, then header.
 const CATCH_UP_ORDINALS: RangeInclusive<u64> = 2..=3;
 
-/// One in four kills at the right call showed etcd-io/etcd#13766.
+/// The number of kills in a drill. One in four kills at the right call showed etcd-io/etcd#13766.
 const KILLS: usize = 12;
 
-/// The check after a round does not see whether a standby streams again.
+/// The pause before each kill. The check after a round does not see whether a standby streams
+/// again.
 const REST: &str = "sleep 3s";
 
-/// Under full load, even a large segment is full by then.
+/// The time that a kill waits for its call. Under full load, even a large segment is full by then.
 const CALL_WITHIN: &str = "10s";
 
-/// A shorter load has no room for a second kill, and a usual attack tries a single one anyway.
+/// The shortest fixed load that gets drills. A shorter load has no room for a second kill, and an
+/// ordinary targeted run tries a single kill anyway.
 const LOAD_MIN: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,7 +65,8 @@ pub struct Drill {
     pub moments: Vec<Moment>,
 }
 
-/// The drills that wait for their turn. A moment of a node is in only one, so they come to an end.
+/// The drills that wait for their turn. Each moment of a node is in only one drill, so the drills
+/// come to an end.
 #[derive(Default)]
 pub struct DrillQueue {
     waiting: Vec<Drill>,
@@ -67,7 +74,8 @@ pub struct DrillQueue {
 }
 
 impl Drill {
-    /// One script for each kill, which take the moments in turn. `None` if this soak cannot have them.
+    /// Writes one script for each kill, taking the moments in turn. Returns `None` if this soak
+    /// cannot have those faults.
     pub fn write_scripts(mut self, usual: &Plan, rng: &mut ChaCha8Rng) -> Option<Playlist> {
         let node = parse_node(&self.lead.node)?;
         let can_go = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
@@ -113,7 +121,8 @@ impl Drill {
 impl DrillQueue {
     /// Adds the drills from an exploration that has kept this node away.
     pub fn add(&mut self, windows: &[LeadSightings], away: &str) {
-        // The first node comes first. It is most often a primary, whose half-written files reach others.
+        // Order the drills by node. The first node is most often a primary, whose half-written
+        // files reach others.
         let mut by_node = BTreeMap::new();
         for window in windows {
             let Some(lead) = window.lead.as_ref().filter(|it| is_undisturbed(it)) else {
@@ -154,7 +163,7 @@ impl DrillKind {
         }
     }
 
-    /// The lead of this drill that has the node and the workload of another.
+    /// Returns the lead of this kind of drill that has the node and the workload of `other`.
     pub fn lead_like(self, other: &MomentLead) -> MomentLead {
         let mut lead = other.clone();
         match self {
@@ -194,7 +203,8 @@ impl DrillKind {
     }
 }
 
-/// Most of an exploration's load passes while another node is away, so that time counts, too.
+/// Returns whether the lead's own node was free of faults. The time while another node is away
+/// counts too, since it is most of an exploration's load.
 fn is_undisturbed(lead: &MomentLead) -> bool {
     match &lead.outage {
         Some(outage) => outage.is_under_way && outage.node != lead.node,

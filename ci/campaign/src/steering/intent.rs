@@ -5,12 +5,14 @@ use tribunal_report::moments::MomentLead;
 use super::ladder::Ladder;
 
 pub enum Intent {
-    /// The run of `tribunal run`, with which a soak begins.
+    /// The same run as `tribunal run`, with which a soak begins.
     Opening,
+    /// A run with random faults.
     Blind,
+    /// A run that keeps one node away for longer and longer, to see what it does on its return.
     Explore(Ladder),
-    /// It has large sizes or a long cut, which no aimed run repeats.
+    /// A run with large sizes or a long cut, which no targeted run repeats.
     Stretch,
-    /// It repeats this lead.
+    /// A targeted run: it repeats this lead, and injects faults at the moments that followed it.
     Aim(MomentLead),
 }

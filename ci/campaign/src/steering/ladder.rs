@@ -1,9 +1,10 @@
-//! Outages of one node that grow longer, until the node does something new on its return.
+//! A *ladder*: a soak's series of ever longer outages of one node, until the node does something
+//! new on its return. Targeted runs later inject faults at those new moments.
 //!
 //! Whether an outage was long enough for a snapshot shows only in what the node does afterwards.
 //!
-//! In every third ladder, the leader is killed or paused three times meanwhile. An only node gets 25 s
-//! of full load, and one restart.
+//! In every third ladder, the leader is killed or paused three times meanwhile. A system with a
+//! single node gets 25 s of full load, and one restart.
 
 use tribunal_histories::Value;
 use tribunal_nemesis::{FaultKind, Node, node_name};
@@ -13,18 +14,20 @@ use tribunal_report::moments::{LoadChoice, MomentLead, Outage};
 use tribunal_report::run::RunReport;
 use tribunal_workload::{Sizes, TESTS_ONLY};
 
-/// The outages of the first run, in seconds. The shortest shows the moments of any return.
+/// The outages of the first run, in seconds. The shortest shows what a node does on any return.
 const FIRST_OUTAGES: &[u16] = &[1, 4, 12];
 
-/// Nothing goes on without an only node.
+/// The outage of a system with a single node. It is short, since nothing happens while that node is
+/// away.
 const OUTAGES_OF_ONLY_NODE: &[u16] = &[1];
 
-/// The second run has one outage, which lasts for this many operations within these seconds. Stores
-/// keep some thousands of entries for a node that lags: etcd 5,000, for example.
+/// The number of operations that the single outage of the second run lasts for, within the bounds
+/// `LAST_SECONDS`. Stores keep some thousands of entries for a node that lags: etcd 5,000, for
+/// example.
 const LAST_OPERATIONS: f64 = 10_000.0;
 const LAST_SECONDS: (f64, f64) = (30.0, 75.0);
 
-/// One of this many ladders also disturbs the leader.
+/// One in this many ladders also disturbs the leader.
 const LEADER_CHANGES_PERIOD: usize = 3;
 
 /// The faults that keep a node away take turns in this order.
@@ -41,22 +44,24 @@ pub struct Ladder {
     fault: FaultKind,
     load: LoadChoice,
     pub has_leader_changes: bool,
-    /// The outages of its next run, in seconds.
+    /// The outages of the ladder's next run, in seconds.
     lengths: Vec<u16>,
-    /// Whether its next run comes before any aimed one.
+    /// True if the ladder's next run comes before any targeted run.
     pub is_urgent: bool,
     has_failed_to_start: bool,
 }
 
 impl Ladder {
-    /// The ladder with this number. The last node comes first, because it is seldom a primary.
+    /// Returns the ladder with this number, or `None` if no fault may keep its node away. The last
+    /// node comes first, because it is seldom a primary.
     pub fn begin(usual: &Plan, number: usize, load: LoadChoice) -> Option<Ladder> {
         let count = usize::from(usual.system.nodes);
         let node = (count - number % count) as Node;
         let allowed = usual.kinds_for(node);
         let kinds = Vec::from_iter(KINDS.into_iter().filter(|kind| allowed.contains(kind)));
 
-        // Each node gets each kind, and the changes of leaders, whatever the numbers have in common.
+        // Adding the pass gives each node each kind of fault, and the changes of leaders, even if
+        // the counts have common factors.
         let turn = number % count + number / count;
         let is_leaders_turn = turn % LEADER_CHANGES_PERIOD == 1;
         Some(Ladder {
@@ -75,7 +80,7 @@ impl Ladder {
         })
     }
 
-    /// The node that it watches, and its load.
+    /// Returns the ladder's node and load, without an outage.
     pub fn lead(&self) -> MomentLead {
         MomentLead {
             node: node_name(self.node),
@@ -85,7 +90,7 @@ impl Ladder {
         }
     }
 
-    /// The outages of its next run.
+    /// Returns the outages of the ladder's next run.
     pub fn outages(&self) -> Vec<Outage> {
         let outages = self.lengths.iter().map(|seconds| Outage {
             node: node_name(self.node),
@@ -97,7 +102,8 @@ impl Ladder {
         outages.collect()
     }
 
-    /// The ladder after a run, unless it is over. `novel` has the leads that showed new calls on files.
+    /// Returns the ladder's next step after a run, or `None` if it is over. `novel` has the leads
+    /// that showed new file operations.
     pub fn next(&self, report: &RunReport, novel: &[MomentLead]) -> Option<Ladder> {
         // A cluster that did not start has shown nothing. If that repeats, its settings may be to blame.
         if report.load_phase().is_none() {
@@ -111,7 +117,8 @@ impl Ladder {
             });
         }
 
-        // Nobody knows how much the user's tests write, or whether they can without this node.
+        // It is unknown how much the user's tests write, or whether they can write without this
+        // node.
         let has_only_tests = report.workload == TESTS_ONLY.name;
         if self.lengths != FIRST_OUTAGES || has_only_tests || self.has_stalled(report) {
             return None;
@@ -123,14 +130,16 @@ impl Ladder {
         self.with_last_outage(report.ok_per_second, has_new_return)
     }
 
-    /// `None` if the first outages have missed enough operations, and have shown something new.
+    /// Returns the ladder with its last, long outage. `None` if the node has already missed enough
+    /// operations, and has shown something new.
     fn with_last_outage(&self, ok_per_second: f64, has_new_return: bool) -> Option<Ladder> {
         let seconds = LAST_OPERATIONS / ok_per_second;
         if has_new_return && seconds <= f64::from(self.longest()) {
             return None;
         }
 
-        // Small values give the most operations. If there were enough, it is bytes or time that lack.
+        // Small values give the most operations. If operations were enough, then bytes or time were
+        // lacking, so the sizes stay.
         let mut load = self.load.clone();
         let lacks_operations = seconds > LAST_SECONDS.0;
         if lacks_operations {
@@ -150,7 +159,8 @@ impl Ladder {
         self.lengths.iter().copied().max().unwrap_or(0)
     }
 
-    /// A node falls behind only while the others serve.
+    /// Returns whether the cluster was down for over half of the longest outage. A node falls
+    /// behind only while the others serve.
     fn has_stalled(&self, report: &RunReport) -> bool {
         let half_ms = i64::from(self.longest()) * 500;
         let mut stalls = report

@@ -1,4 +1,9 @@
-//! Adds the moments of a run to the memory, and the faults that came at them.
+//! Updates a soak's memory after a run, with the moments that the run showed and the faults that
+//! came at them.
+//!
+//! A *moment* is a kind of file operation or log line at a node. A *lead* is the load and the
+//! faults that preceded it. A *situation* is a lead together with its *targets*, the moments at
+//! which later runs inject faults.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,11 +19,12 @@ use tribunal_terminal::exit::Conclusion;
 use super::intent::Intent;
 use super::sightings::{LeadSightings, Sighting, aim_of};
 
-/// With this many new kinds of line, a node is doing something new. Fewer are often a warning.
+/// The number of new kinds of log line that show that a node is doing something new. Fewer are
+/// often just a warning.
 const NEW_LINES_MIN: usize = 3;
 
-/// Returns the leads that have shown new calls on files. A lead that the soak cannot repeat leaves its
-/// moments to others.
+/// Learns from a run, and returns the leads that have shown new file operations. A lead that the
+/// soak cannot repeat leaves its moments to other leads.
 pub fn learn(
     memory: &mut MomentMemory,
     plan: &Plan,
@@ -40,7 +46,8 @@ pub fn learn(
     novel
 }
 
-/// Keeps the leads that aimed runs should repeat. Returns those that have shown new calls on files.
+/// Keeps the leads that targeted runs should repeat. Returns those that have shown new file
+/// operations.
 fn keep_leads(
     memory: &mut MomentMemory,
     intent: &Intent,
@@ -49,8 +56,9 @@ fn keep_leads(
     can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     match intent {
-        // The first lead to show a moment keeps it. Under the usual load and settings, a new segment comes
-        // by chance during one of many faults, and a repetition of that fault would wait for it in vain.
+        // Keep none, since the first lead to show a moment would own it. Under the usual load and
+        // settings, a new segment comes by chance during one of many faults, and a repetition of
+        // that fault would wait for it in vain.
         Intent::Opening | Intent::Stretch => Vec::new(),
         // Runs that repeat the faults of a failed one would mostly repeat its failure.
         Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
@@ -60,11 +68,13 @@ fn keep_leads(
     }
 }
 
+/// Counts which faults of a targeted run hit their moments, and which missed them.
 fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &MomentLead) {
     let Some(node) = parse_node(&lead.node) else {
         return;
     };
-    // A moment cannot come at a node that an aimed fault has left unable to start.
+    // Misses do not count after a hit in a failed run: that hit may have left the node unable to
+    // start.
     let has_hit = report.faults.iter().any(|it| it.moment().is_some());
     let counts_misses = !has_hit || report.verdict != Conclusion::Invalid;
 
@@ -81,7 +91,8 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
             tried.entry(aim.fault).or_insert(first).count += 1;
         }
 
-        // Here a fault that came too late counts, too. It might do so in every run.
+        // Within the situation, a fault that came too late counts as a try too. It might be late in
+        // every run.
         let Some(target) = memory.situation_mut(lead).target_mut(&aim.moment) else {
             continue;
         };
@@ -94,7 +105,8 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
     }
 }
 
-/// Partitions can overlap, and a second one changes nothing for its node.
+/// Returns whether an earlier targeted partition was still in place. A second partition changes
+/// nothing for its node.
 fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
     let is_earlier_cut = |other: &&FaultReport| {
         other.fault == FaultKind::Partition
@@ -106,7 +118,8 @@ fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
 }
 
 fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
-    // What a node does under the load alone, it also does during every fault.
+    // A node's moments under the plain load recur during every fault, so they count as only one
+    // occasion.
     let mut routine = BTreeSet::new();
     for window in windows {
         let is_load_alone = window.lead.as_ref().is_some_and(MomentLead::is_load_alone);
@@ -123,9 +136,9 @@ fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repeti
     }
 }
 
-/// The median of the times until a restarted node was ready.
+/// Returns the median time until a restarted node was ready.
 fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
-    // An aimed fault may have interrupted a start.
+    // A targeted fault may have interrupted a start, which would distort the times.
     if faults.iter().any(|it| it.after.is_some()) {
         return None;
     }
@@ -165,7 +178,8 @@ fn add_situations(
             continue;
         }
 
-        // After an aimed fault, a usual call could not be told from the same call before that fault.
+        // After a targeted fault, a usual call could not be distinguished from the same call before
+        // that fault.
         let (unusual_from, precursor) = match (&lead.first, &lead.outage) {
             (Some(_), _) => (None, None),
             (None, None) => (start_of_unusual(&new), None),
@@ -194,16 +208,17 @@ fn add_situations(
     novel
 }
 
-/// The same call does other harm at a primary than at a standby, within a large value than between
-/// small ones, and in a long catch-up than under the load alone. So each of these places gets the calls
-/// that need no fault, even if it has shown nothing new.
+/// Adds the calls that need no fault as targets of this lead, even if it has shown nothing new. The
+/// same call does different harm at a primary and at a standby, within a large value and between
+/// small ones, and in a long catch-up and under the plain load.
 fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Moment, Sighting)]) {
     let Some(place) = RoutinePlace::of(lead) else {
         return;
     };
     let known = targets_where(memory, |other| RoutinePlace::of(other) == Some(place));
     let routine = targets_where(memory, MomentLead::is_load_alone);
-    // A catch-up that has calls already must stay as rare as those.
+    // A catch-up that already has calls as targets gets no more. Routine calls would make it rank
+    // as less rare.
     if place.is_catching_up && known.iter().any(Moment::is_on_file) {
         return;
     }
@@ -223,7 +238,7 @@ fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> B
     targets.map(|it| it.moment.clone()).collect()
 }
 
-/// The leads at which the same call counts as the same.
+/// A class of leads within which the same call counts as the same target.
 #[derive(Clone, Copy, PartialEq)]
 struct RoutinePlace<'a> {
     node: &'a str,
@@ -245,6 +260,7 @@ impl RoutinePlace<'_> {
     }
 }
 
+/// Returns the earliest creation of a file among these moments, with its time.
 fn first_creation(moments: &[(Moment, Sighting)]) -> Option<(Moment, Duration)> {
     let creations = moments
         .iter()
@@ -253,7 +269,8 @@ fn first_creation(moments: &[(Moment, Sighting)]) -> Option<(Moment, Duration)> 
     Some((moment.clone(), sighting.first))
 }
 
-/// The time at which a node began to do something new, if these new moments show that it did.
+/// Returns the time at which a node began to do something new, if these new moments show that it
+/// did.
 fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
     let (calls, lines): (Vec<_>, Vec<_>) = new.iter().partition(|(it, _)| it.is_on_file());
     let signs = match calls.len() {
@@ -279,7 +296,7 @@ mod tests {
         }
     }
 
-    /// The moments come in this order.
+    /// Returns the sightings of these moments, one per second in the given order.
     fn window(lead: MomentLead, moments: &[Moment]) -> LeadSightings {
         let sightings = (0..).map(|seconds| Sighting {
             first: Duration::from_secs(seconds),

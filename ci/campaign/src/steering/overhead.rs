@@ -1,4 +1,5 @@
-//! The time that runs spend outside their load, and the length of a load that is worth it.
+//! Measures the time that a soak's runs spend outside their load, and derives a length of load that
+//! is worth this overhead.
 //!
 //! Not every system can be under load for most of a soak: the final reads of NATS take about half as long
 //! as its load.
@@ -8,14 +9,15 @@ use std::time::Duration;
 use tribunal_report::phase::Phase;
 use tribunal_report::run::PhaseReport;
 
-/// With a load of this many times the rest of its run, three quarters of a soak are under load.
+/// The wanted load, as a multiple of the rest of its run. Three quarters of a soak are then under
+/// load.
 const LOAD_FACTOR: f64 = 3.0;
 
-/// Reading and checking take longer after a longer load, so no length may reach that share. The load
-/// is therefore at most this many times the part that does not grow.
+/// The longest load, as a multiple of the overhead that does not grow. Reading and checking take
+/// longer after a longer load, so `LOAD_FACTOR` may be out of reach.
 const FIXED_FACTOR: f64 = 6.0;
 
-/// A longer load would leave a slow system too few runs.
+/// The limit on a stretched load. A longer one would leave a slow system too few runs.
 const STRETCHED_LOAD_MAX: Duration = Duration::from_secs(120);
 
 #[derive(Default)]
@@ -53,7 +55,7 @@ impl RunOverhead {
         Duration::from_secs_f64(self.fixed + self.growing).checked_div(self.runs)
     }
 
-    /// The length of a load that is worth the start, the heal and the checks of its run.
+    /// Returns the length of a load that is worth the start, the heal and the checks of its run.
     pub fn least_load(&self) -> Duration {
         let wanted = LOAD_FACTOR * (self.fixed + self.growing);
         let seconds = wanted.min(FIXED_FACTOR * self.fixed) / f64::from(self.runs.max(1));

@@ -1,13 +1,15 @@
-//! The times that a system needs in a steered run.
+//! The times that a system needs in a *steered* run: a run of a soak whose faults are planned,
+//! rather than random.
 
 use std::time::Duration;
 
 use tribunal_plan::Plan;
 
-/// A node that has restarted needs about this long to be found by its peers again.
+/// The time that a restarted node needs until its peers find it again.
 const REJOIN: Duration = Duration::from_millis(1_500);
 
-/// The time for the aimed faults of one run, unless its system is slow, and their most.
+/// The time for the targeted faults of one run, unless its system is slow, and their highest
+/// number.
 const ATTACK_TIME: Duration = Duration::from_secs(30);
 const AIMS_MAX: usize = 12;
 
@@ -16,7 +18,7 @@ const CALM_END: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 pub struct SteeringPace {
-    /// From the end of a node until it is back at work.
+    /// The time from the end of a node until it is back at work.
     pub recovery: Duration,
     least_load: Duration,
     /// The length of the load, if the user has set it.
@@ -33,8 +35,8 @@ impl SteeringPace {
         }
     }
 
-    /// The number of aimed faults that a run with this outage has time for. A long outage is worth as
-    /// much time again.
+    /// Returns the number of targeted faults that a run with this outage has time for. After a long
+    /// outage, the faults get as much time as the outage took.
     pub fn aims_max(self, outage: Duration) -> usize {
         let free_time = ATTACK_TIME.max(self.least_load).max(outage);
         let time = self.fixed_load.map_or(free_time, |load| load / 2);

@@ -1,4 +1,6 @@
-//! Finds the pairs of moment and fault that are most worth a try.
+//! Ranks the pairs of moment and fault that a soak should try next. A *moment* is a kind of file
+//! operation or log line at a node. A *situation* is a *lead* (a load and an outage) with the
+//! moments that followed it.
 //!
 //! The weights are judgement, not measurement. Only their order matters much.
 
@@ -14,7 +16,8 @@ use tribunal_report::moments::{Aim, LONG_OUTAGE_SECONDS, Moment, MomentLead, Out
 
 use super::pace::SteeringPace;
 
-/// The faults that are aimed, with their weights. Those that end a node leave the work half done.
+/// The kinds of fault that are targeted at moments, with their weights. Kinds that end a node weigh
+/// more, since they leave its work half done.
 pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
     (FaultKind::Kill, 1.0),
     (FaultKind::PowerLoss, 0.7),
@@ -23,14 +26,16 @@ pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
     (FaultKind::Partition, 0.25),
 ];
 
-/// A call is held back for its fault, while a line is only followed. There are also far more lines.
+/// The weight of a log line relative to a call. A call is held back until its fault is injected,
+/// while a fault can only follow a line. There are also far more lines.
 const LINE_WEIGHT: f64 = 0.3;
 
-/// A sync of something that was never seen to change. PostgreSQL syncs every file and folder when it
-/// recovers, and a kill at any of them leaves the same files.
+/// The weight of a sync of a file that was never seen to change. PostgreSQL syncs every file and
+/// folder when it recovers, and a kill at any of them leaves the same files.
 const IDLE_SYNC_WEIGHT: f64 = 0.1;
 
-/// A pair that was only tried in other situations, and one that was tried in this one.
+/// The weights of a pair that was tried only in other situations, and of one that was tried in this
+/// situation.
 const TRIED_ELSEWHERE_WEIGHT: f64 = 0.6;
 const TRIED_HERE_WEIGHT: f64 = 0.02;
 
@@ -40,21 +45,22 @@ const MISS_WEIGHT: f64 = 0.4;
 /// The factor for a situation that has only shown new lines.
 const WITHOUT_NEW_CALLS_WEIGHT: f64 = 0.5;
 
-/// Blind runs do not reach the moments after a long outage at all.
+/// The factor for a return from a long outage. Random runs never reach those moments.
 const LONG_OUTAGE_WEIGHT: f64 = 3.0;
 
-/// The usual workload sees most, so a moment that came under another one has to be rarer.
+/// The factor for a workload other than the usual one, which reveals most. A moment under another
+/// workload has to be rarer to rank as high.
 const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
 
-/// Chance decides among pairs of similar weight, so that shards try different ones.
+/// A random factor, so that shards try different pairs among those of similar weight.
 const JITTER: std::ops::Range<f64> = 0.75..1.25;
 
-/// A lead to repeat, and the faults to aim there.
+/// A lead to repeat, and the faults to inject at its moments.
 pub struct Attack {
     pub lead: MomentLead,
-    /// Each with the number of its earlier tries in this situation.
+    /// The targeted faults, each with the number of its earlier tries in this situation.
     pub aims: Vec<(Aim, u64)>,
-    /// For some of their moments, the call that must come first.
+    /// For some of the moments, the call that must come first.
     pub precursors: BTreeMap<Moment, Moment>,
     /// The share of the situation's own moments that did not come the last time.
     pub miss_share: f64,
@@ -71,9 +77,10 @@ pub fn is_aimed_kind(kind: FaultKind) -> bool {
     AIMED_KINDS.iter().any(|(aimed, _)| *aimed == kind)
 }
 
-/// An attack on each situation with each kind of fault, the best first.
+/// Returns an attack on each situation with each kind of fault, the best first.
 ///
-/// An attack has only one kind. Otherwise a system that fails under one would hide what the others do.
+/// An attack has only one kind of fault. Otherwise a system that fails under one kind would hide
+/// the effects of the others.
 pub fn rank(
     memory: &MomentMemory,
     usual: &Plan,
@@ -111,7 +118,8 @@ pub fn rank(
     attacks
 }
 
-/// The kinds that may be aimed at a node. An aimed fault can end a node that is still starting.
+/// Returns the kinds of fault that may be targeted at a node. A targeted fault can end a node that
+/// is still starting, so such kinds need a contract that covers restart storms.
 pub fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
     let services = usual.system.services_alone();
     let service = services.iter().find(|(it, _)| it.nodes().contains(&node));
@@ -141,7 +149,7 @@ struct PairRanker<'a> {
 }
 
 impl PairRanker<'_> {
-    /// `None` if the situation has no moment to aim at.
+    /// Returns the attack with a situation's best pairs, or `None` if it has no moment to target.
     fn attack(&self, situation: &Situation, rng: &mut ChaCha8Rng) -> Option<Attack> {
         let of_place = self.rarity_of_place(situation);
         let mut pairs = Vec::new();
@@ -194,8 +202,8 @@ impl PairRanker<'_> {
         weight
     }
 
-    /// How much it is the turn of a situation with this fault, from 0 to 1. The first attack on a
-    /// situation has the best kind of fault, however often that was used elsewhere.
+    /// Returns how due a situation is for this fault, from 0 to 1. The first attack on a situation
+    /// has the best kind of fault, however often that kind was used elsewhere.
     fn turn(&self, situation: &Situation, aims_max: usize) -> f64 {
         let tries = situation.targets.iter().flat_map(|it| it.tried.values());
         match tries.sum() {
@@ -210,7 +218,7 @@ impl PairRanker<'_> {
         is_visible && record.is_some_and(|it| it.can_be_aimed_at())
     }
 
-    /// How much may be learnt from this fault at a moment, from 0 to 1.
+    /// Returns how much may be learnt from this fault at a moment, from 0 to 1.
     fn promise(&self, target: &MomentTarget) -> f64 {
         let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
         let novelty = match target.tried.get(&fault) {
@@ -245,7 +253,7 @@ impl PairRanker<'_> {
         }
     }
 
-    /// From 0 to 1, for a moment that came on only one occasion.
+    /// Returns the rarity of a moment, from 0 to 1. A moment that came on only one occasion has 1.
     fn rarity(&self, target: &MomentTarget) -> f64 {
         let record = self
             .memory
@@ -253,7 +261,8 @@ impl PairRanker<'_> {
         1.0 / record.map_or(1, |it| it.occasions.max(1)) as f64
     }
 
-    /// A usual call is as rare as the moments of its situation, as long as those still come.
+    /// Returns the rarity of a usual call in this situation: the mean rarity of the situation's own
+    /// moments, as far as they still come.
     fn rarity_of_place(&self, situation: &Situation) -> f64 {
         let own = situation.targets.iter().filter(|it| it.is_own);
         let (calls, lines): (Vec<_>, Vec<_>) = own.partition(|it| it.moment.is_on_file());
@@ -268,8 +277,8 @@ impl PairRanker<'_> {
     }
 }
 
-/// Falls with each run's worth of tries. So neither a situation with many moments nor the best kind of
-/// fault gets all runs.
+/// Returns a factor that falls with each run's worth of tries. It keeps a situation with many
+/// moments, or the best kind of fault, from getting all runs.
 fn freshness(tries: u64, aims_max: usize) -> f64 {
     let runs = tries as f64 / aims_max as f64;
     1.0 / (1.0 + runs)
@@ -284,6 +293,7 @@ fn reliability(target: &MomentTarget) -> f64 {
     MISS_WEIGHT.powi(target.misses as i32)
 }
 
+/// Returns the share of the situation's own awaited moments that did not come the last time.
 fn miss_share(situation: &Situation) -> f64 {
     let own = situation.targets.iter().filter(|it| it.is_own);
     let awaited = Vec::from_iter(own.filter(|it| it.misses > 0 || !it.tried.is_empty()));
@@ -300,7 +310,7 @@ mod tests {
 
     use super::*;
 
-    /// The node and the fault of the best attack, with each of some seeds.
+    /// Returns the node and the fault of the best attack, for each of some seeds.
     fn best(memory: &MomentMemory) -> Vec<String> {
         let usual = resolved(json!({ "system": "raft", "faults": "kill,pause" })).unwrap();
         let pace = SteeringPace::new(&usual, Duration::ZERO, Duration::ZERO);

@@ -1,4 +1,6 @@
-//! Writes the faults of a steered run.
+//! Writes the schedule of a soak's *steered* run. An exploration keeps a node away to see what it
+//! does on its return. An attack repeats such a *lead*, and injects faults at the *moments* (file
+//! operations and log lines) that followed it.
 //!
 //! ```text
 //!   explore   load ── away ── back ── away for longer ── back ── …
@@ -6,7 +8,7 @@
 //!                                   '── all aimed faults wait ──────'
 //! ```
 //!
-//! A node that is ended while it catches up must begin again. So one outage serves several aimed
+//! A node that is ended while it catches up must begin again. So one outage serves several targeted
 //! faults, and each but the first also interrupts a recovery.
 
 use std::ops::RangeInclusive;
@@ -27,31 +29,34 @@ use super::ranking::Attack;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The load before the first outage of an exploration shows the moments that need no fault.
+/// The length of the load before the first outage of an exploration. It shows the moments that need
+/// no fault.
 const STEADY_LOAD: Duration = Duration::from_secs(4);
 
-/// In a cluster, the load goes on during the outages. An only node needs that time before its outage.
+/// The length of that load for a system with a single node. A cluster has load during its outages
+/// too, but a single node needs all of it before.
 const STEADY_LOAD_OF_ONLY_NODE: Duration = Duration::from_secs(25);
 
 /// The time after the last restart, in which a node catches up.
 const CATCH_UP: Duration = Duration::from_secs(3);
 
-/// The aimed faults begin to wait just before the node returns.
+/// The time by which the targeted faults begin to wait before the node returns.
 const HEAD_START: Duration = Duration::from_millis(100);
 
-/// An outage that was just long enough may not be so again. It is repeated this much longer, and
-/// longer still if its moments did not come.
+/// The factor by which an outage is longer when it is repeated, since one that was just long enough
+/// may not be so again. It grows further if the moments did not come.
 const MARGIN: f64 = 1.25;
 const OUTAGE_MAX: Duration = Duration::from_secs(80);
 
-/// An ended node restarts at once. A pause or a cut outlasts the usual time limit for an election.
+/// The length of a fault that ends a node, which restarts at once. `SILENCED_FOR`, the length of a
+/// pause or a cut, outlasts the usual time limit for an election.
 const ENDED_FOR: Duration = Duration::from_millis(200);
 const SILENCED_FOR: Duration = Duration::from_secs(2);
 
-/// A pair that was tried before waits for one of this many calls.
+/// The latest occurrence of a call that a fault may wait for, if its pair was tried before.
 const REPEAT_ORDINAL_MAX: u64 = 4;
 
-/// The leader changes this often at the end of an outage, if there is time.
+/// The number of changes of leader at the end of an outage, if there is time.
 const LEADER_CHANGES: u32 = 3;
 const LEADER_CHANGE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -61,7 +66,8 @@ pub struct SteeredSchedule {
     pub length: Duration,
 }
 
-/// These outages one after the other, as far as they fit. `None` if the run is not possible.
+/// Schedules these outages one after the other, as far as they fit. Returns `None` if the run is
+/// not possible.
 pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<SteeredSchedule> {
     let mut faults = Vec::new();
     let steady = if usual.system.nodes == 1 {
@@ -82,7 +88,7 @@ pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<S
     checked(usual, faults, pace.load_for(at))
 }
 
-/// Repeats a lead, and aims faults at its moments. `None` if the run is not possible.
+/// Repeats a lead, and targets faults at its moments. Returns `None` if the run is not possible.
 pub fn attack(
     usual: &Plan,
     attack: &Attack,
@@ -109,7 +115,8 @@ pub fn attack(
         return None;
     }
 
-    // The moments of the load alone are not to be met in the recovery from another fault.
+    // Spread out the faults at moments of the plain load, so that none comes in the recovery from
+    // another.
     let is_spread = lead.is_load_alone();
     let gap = (length - waits_from - SILENCED_FOR) / (aims.len() as u32 + 1);
     let node = parse_node(&lead.node)?;
@@ -127,7 +134,8 @@ pub fn attack(
     checked(usual, faults, length)
 }
 
-/// Whether this soak can repeat a lead. An earlier one may have had more nodes, faults or time.
+/// Returns whether this soak can repeat a lead. The earlier soak that found it may have had more
+/// nodes, faults or time.
 pub fn can_repeat(usual: &Plan, lead: &MomentLead, pace: SteeringPace) -> bool {
     let find_node = |name: &str| parse_node(name).filter(|node| *node <= usual.system.nodes);
     let may_hit = |name: &str, kind: FaultKind| {
@@ -182,7 +190,7 @@ fn aimed_fault(
     Some(fault)
 }
 
-/// `None` if this kind may not hit the node.
+/// Returns a fault on one node, or `None` if this kind may not hit the node.
 fn fault_on(
     usual: &Plan,
     kind: FaultKind,
@@ -192,13 +200,15 @@ fn fault_on(
 ) -> Option<ScheduledFault> {
     let mut fault = ScheduledFault::new(kind, at, lasts, Targets::Nodes(vec![node]));
     if kind == FaultKind::Partition {
-        // Data that was only held would arrive, and let the node catch up without any help.
+        // Reset the connections. Data that was only held would arrive later, and let the node catch
+        // up without any help.
         (fault.shape, fault.cut) = (Some(Shape::IsolateOne), Some(Cut::Reset));
     }
     usual.kinds_for(node).contains(&kind).then_some(fault)
 }
 
-/// The fault of an outage, and the changes of leaders if the contract allows them next to it.
+/// Returns the fault of an outage, with the changes of leaders if the contract allows both
+/// together.
 fn keep_away(
     usual: &Plan,
     outage: &Outage,
@@ -249,7 +259,8 @@ fn is_allowed(usual: &Plan, faults: &[ScheduledFault]) -> bool {
     usual.faults.is_beyond_contract || usual.system.is_promised(&schedule)
 }
 
-/// The faults as `replay` will read them, if the system promises to survive them.
+/// Returns the faults as `replay` will read them, or `None` unless the system promises to survive
+/// them.
 fn checked(usual: &Plan, faults: Vec<ScheduledFault>, length: Duration) -> Option<SteeredSchedule> {
     let written = Schedule {
         faults,
@@ -264,7 +275,7 @@ fn checked(usual: &Plan, faults: Vec<ScheduledFault>, length: Duration) -> Optio
     is_possible.then_some(SteeredSchedule { faults, length })
 }
 
-/// A schedule has whole milliseconds.
+/// Rounds down to whole milliseconds, as a schedule has them.
 fn whole_ms(time: Duration) -> Duration {
     Duration::from_millis(time.as_millis() as u64)
 }
@@ -276,7 +287,7 @@ mod tests {
 
     use super::*;
 
-    /// The faults of an exploration with outages of 1 s and 12 s.
+    /// Returns the faults of an exploration with outages of 1 s and 12 s.
     fn explored(options: Value) -> Option<String> {
         let usual = resolved(options).unwrap();
         let outages = [1, 12].map(|seconds| Outage {

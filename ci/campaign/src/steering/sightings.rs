@@ -1,4 +1,6 @@
-//! The moments of a finished run, by what led to them.
+//! Collects the *moments* of a finished run: the kinds of file operation and log line at each node.
+//! Groups them by their *lead*, the load and the fault that preceded them, so that a soak can
+//! repeat it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -19,20 +21,22 @@ use tribunal_report::run::RunReport;
 use super::intent::Intent;
 use super::ranking::is_aimed_kind;
 
-/// A node may be ready before it has caught up, so the moments of this time after a heal belong to it.
+/// The time after a heal in which moments still belong to the fault. A node may be ready before it
+/// has caught up.
 const AFTERMATH: Duration = Duration::from_secs(4);
 
-/// The kinds of line that are taken from one log. More than these are made of data.
+/// The most kinds of line that are taken from one log. Any more would differ only in their data.
 const LINE_KINDS_MAX: usize = 400;
 
-/// These files hold no data. A crash between the creation of one and its first write leaves it empty,
-/// and servers such as PostgreSQL then ask their operator to remove it.
+/// The endings of lock files, which hold no data and are ignored. A crash between the creation of
+/// one and its first write leaves it empty, and servers such as PostgreSQL then ask their operator
+/// to remove it.
 const LOCK_FILE_ENDINGS: [&str; 2] = [".pid", ".lock"];
 
 /// The moments that had the same lead.
 pub struct LeadSightings {
     pub node: Node,
-    /// `None` if no run can be steered there.
+    /// The lead, or `None` if no run can repeat it.
     pub lead: Option<MomentLead>,
     pub moments: BTreeMap<Moment, Sighting>,
 }
@@ -47,7 +51,8 @@ pub struct Sighting {
 /// The cause of a moment at a node: the index of a fault, and whether its heal had begun.
 type Cause = Option<(usize, bool)>;
 
-/// The windows of the load alone come first, and then the others in the order of their faults.
+/// Groups a run's moments by their lead. The groups of the plain load come first, and then the
+/// others in the order of their faults.
 pub fn collect(
     plan: &Plan,
     report: &RunReport,
@@ -149,7 +154,7 @@ fn moment_at(plan: &Plan, node: Node, action: Option<FileAction>, pattern: &str)
     }
 }
 
-/// The moment at which a fault was aimed, if it was aimed at one of this node.
+/// Returns the moment of this node at which a fault was targeted, if any.
 pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
     let moment = match fault.after? {
         TriggerEvent::Log(pattern) => moment_at(plan, node, None, pattern.as_str()),
@@ -164,7 +169,8 @@ pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
     })
 }
 
-/// The latest fault on this node whose effects may last until then, or else the latest on any.
+/// Returns the latest fault on this node whose effects may last until `at`, or else the latest such
+/// fault on any node.
 fn find_cause(faults: &[&FaultReport], node: &str, at: Duration) -> Cause {
     let lasts = |(_, fault): &(usize, &&FaultReport)| {
         let window = fault_window(fault);
@@ -194,6 +200,7 @@ fn lead_after(
         return None;
     }
 
+    // A lead has at most one targeted fault, and only on its own node.
     if fault.after.is_some() {
         let Intent::Aim(repeated) = intent else {
             return None;
@@ -206,6 +213,7 @@ fn lead_after(
         return (is_own && repeated.first.is_none()).then_some(lead);
     }
 
+    // Otherwise the fault is an outage, which must have kept one known node away.
     let away = match &fault.targets[..] {
         _ if !fault.shape.is_none_or(Shape::has_sides) => return None,
         _ if is_own => &plain.node,
@@ -223,7 +231,7 @@ fn lead_after(
     match intent {
         Intent::Opening | Intent::Blind | Intent::Stretch => {}
         Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
-        // It is the same outage, although it had a margin.
+        // Use the planned length. This is the same outage, although it was run with a margin.
         Intent::Aim(repeated) => {
             let planned = repeated.outage.as_ref()?;
             outage.seconds = planned.seconds;

@@ -1,5 +1,6 @@
-//! Runs at sizes and lengths that no other run has: a large state behind a slow link, many large values
-//! that a node misses, and a long silent cut.
+//! Stretches: runs of a soak at sizes and lengths that no other run has. They are a large state
+//! behind a slow link, many large values that a node misses, and a long silent cut. *Ballast* is
+//! the extra data that they write.
 //!
 //! Each takes a minute or two, and has little to vary. So they come once in the middle of a short soak,
 //! and take turns now and then in a long one.
@@ -15,26 +16,27 @@ use tribunal_workload::Sizes;
 /// The time that a stretch may need, with the start and the end of its run.
 pub const STRETCH_TIME: Duration = Duration::from_secs(120);
 
-/// The first three begin at half of a soak's time, or after this time. Later ones are this far apart.
+/// The interval between stretches. The first three begin after this time, or at half of a soak's
+/// time if that is sooner.
 const INTERVAL: Duration = Duration::from_secs(600);
 
-/// A snapshot of so many keys takes longer over a slow link than most logs keep their entries. A slow
-/// system gets those that it takes in this time.
+/// The step that builds a large state. A snapshot of that many keys takes longer over a slow link
+/// than most logs keep their entries. A slow system gets as many keys as it accepts in this time.
 const MANY_KEYS: &str = "await 200000 keys --within 45s --optional";
 
-/// Most limits for a message are 64 MiB or less.
+/// The step that writes large values. Most limits for a message are 64 MiB or less.
 const LARGE_VALUES: &str = "await 100 MB --within 45s --optional";
 
-/// In each direction, as between two continents.
+/// The step that slows a link in each direction, as between two continents.
 const SLOW_LINK: &str = "delay away --strength 50ms";
 
-/// Linux doubles the time between retransmissions, from 200 ms plus the round trip on. So one comes after
-/// 51 s, or up to 10 s later on a busy host, and the next after at least 102 s. A node that leaves it to TCP
-/// then stays silent for 40 s after the heal.
+/// The length of the silent cut. Linux doubles the time between retransmissions, starting from 200
+/// ms plus the round trip. So one comes after 51 s, or up to 10 s later on a busy host, and the
+/// next after at least 102 s. A node that relies on TCP then stays silent for 40 s after the heal.
 const SILENCE: &str = "hold 62s";
 
-/// A cluster that has evicted the silent node needs all the others to take it back. The rest of those
-/// 40 s is the usual limit for a recovery.
+/// The pause after the silent cut. A cluster that has evicted the silent node needs all the others
+/// to take it back. The rest of the 40 s of TCP's silence is the usual limit for a recovery.
 const REJOIN: &str = "sleep 10s";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,10 +54,10 @@ const ALL: [Stretch; 3] = [
 
 /// The stretches of a soak, in their turns.
 pub struct StretchQueue {
-    /// Short soaks and shards begin with different ones.
+    /// The index of the first stretch. Short soaks and shards begin with different ones.
     first: usize,
     taken: usize,
-    /// The time of the soak from which the next one is due.
+    /// The time of the soak from which the next stretch is due.
     due: Duration,
 }
 
@@ -82,17 +84,19 @@ impl StretchQueue {
     }
 }
 
-/// What a system and the user's flags allow.
+/// Writes the steps of stretches, as far as the system and the user's flags allow them.
 struct Cast<'a> {
     usual: &'a Plan,
     service: &'a ServiceLayout,
     has_switch: bool,
-    /// ` of db`, if the system has several services.
+    /// The suffix that names the service in a step, such as ` of db`. Empty unless the system has
+    /// several services.
     of: String,
 }
 
 impl Stretch {
-    /// The ballast is large by itself, but only a run with texts has a client that is known to take them.
+    /// Returns the sizes of the run's values. The ballast is large anyway, but only a run with
+    /// texts has a client that is known to accept them.
     pub fn sizes(self) -> Sizes {
         match self {
             Stretch::LargeValues => Sizes::Mixed,
@@ -100,7 +104,8 @@ impl Stretch {
         }
     }
 
-    /// `None` if the system, its client or the user's flags leave nothing of it.
+    /// Returns the script, or `None` if the system, its client or the user's flags allow no part of
+    /// it.
     pub fn write_script(self, usual: &Plan) -> Option<Script> {
         let layout = usual.layout();
         let service = layout.services.iter().find(|it| it.has_clients)?;
@@ -140,7 +145,8 @@ impl Cast<'_> {
         format!("away = {role}{}", self.of)
     }
 
-    /// A paused node is back at once, so it has no time to catch up before its link is slow.
+    /// Returns the steps for a large state. A pause is preferred: the node is back at once, so it
+    /// has no time to catch up before its link is slow.
     fn large_state(&self) -> Vec<String> {
         let mut steps = Vec::new();
         if self.has_ballast(None) {
@@ -158,7 +164,8 @@ impl Cast<'_> {
         steps
     }
 
-    /// A killed node gets nothing of it from the buffers of its connections.
+    /// Returns the steps for large values. A kill is preferred, since a killed node gets none of
+    /// them from the buffers of its connections.
     fn large_values(&self) -> Option<Vec<String>> {
         if !self.has_ballast(Some("text")) {
             return None;
@@ -171,8 +178,9 @@ impl Cast<'_> {
         Some(steps)
     }
 
-    /// The heal of a partition wakes TCP, and that of a loss does not. Then so many other nodes go that
-    /// the cluster needs the one that was cut off.
+    /// Returns the steps for a silent cut. It is made by packet loss, since the heal of a partition
+    /// would wake TCP. Then enough other nodes are killed that the cluster needs the node that was
+    /// cut off.
     fn silent_cut(&self) -> Option<Vec<String>> {
         if !self.may_hit_packets(FaultKind::Loss) || !self.service.allows(FaultKind::Partition, 1) {
             return None;
@@ -181,7 +189,7 @@ impl Cast<'_> {
         let mut steps = Vec::from(cut.map(str::to_owned));
 
         let spare = self.service.spare_nodes;
-        // A new leader would use other connections.
+        // Spare the leader, since a new one would use other connections.
         let stay = match self.service.leader {
             Some(_) => vec!["away", "head"],
             None => vec!["away"],
@@ -201,8 +209,8 @@ impl Cast<'_> {
         Some(steps)
     }
 
-    /// The node is away while the ballast comes, under the first of these faults that it may get. If the
-    /// system needs all its nodes, the node restarts afterwards instead.
+    /// Returns steps that keep the node away while the ballast is written, by the first of `kinds`
+    /// that it may get. If the system needs all its nodes, the node restarts afterwards instead.
     fn miss(&self, ballast: &str, kinds: &[FaultKind]) -> Vec<String> {
         let mut steps = Vec::from(["load off", ballast, "load on"].map(str::to_owned));
         let kind = kinds.iter().find(|it| self.service.allows(**it, 1));
@@ -221,7 +229,7 @@ impl Cast<'_> {
     }
 
     fn catch_up(&self) -> Option<String> {
-        // Not every system tells the positions of its replicas.
+        // The wait is optional, since not every system reports the positions of its replicas.
         let step = "await catch-up at away --optional";
         self.service.is_cluster.then(|| step.to_owned())
     }
@@ -234,7 +242,7 @@ impl Cast<'_> {
             seed,
             ..
         } = self.usual;
-        // Those of a model start programs, and have no keys to spare anyway.
+        // The workload of a user's model would start programs, and has no keys to spare anyway.
         if load.workload.has_own_operations() {
             return false;
         }
@@ -242,7 +250,8 @@ impl Cast<'_> {
         load.ballast(&*workload, 0, text).is_some()
     }
 
-    /// The usual faults lack those on packets, but a list of the user's is final.
+    /// Returns whether this fault on packets may be used. The default faults lack such kinds but
+    /// allow them here, while a list from the user is final.
     fn may_hit_packets(&self, kind: FaultKind) -> bool {
         let is_wanted = self.usual.faults.is_default || self.service.kinds.contains(&kind);
         is_wanted && self.has_switch && self.service.is_cluster && self.service.budget.of(kind) > 0
@@ -257,7 +266,8 @@ mod tests {
 
     use super::*;
 
-    /// The steps after the first, of a script that the plan accepts.
+    /// Returns the steps after the first of a stretch's script, and checks that the plan accepts
+    /// the script.
     fn steps(stretch: Stretch, options: Value) -> Option<String> {
         let usual = resolved(options).unwrap();
         let script = stretch.write_script(&usual)?;

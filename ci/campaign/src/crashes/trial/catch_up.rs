@@ -13,10 +13,10 @@ use tribunal_report::failure::FailureKind;
 use super::{Request, RestartFailure, TrialCluster, WRITES, describe_exit, send_requests};
 use crate::crashes::histories::history_across;
 
-/// How long a cluster waits for such reads.
+/// The time that a cluster waits for stale and eventual reads.
 ///
-/// A disk that has lost a write never catches up. A store that does this once does it on most disks,
-/// so later ones only wait twice as long as any disk has needed.
+/// A disk that has lost a write never catches up. A store that loses one usually does so on most
+/// disks. So after one wait in vain, later disks wait only twice as long as any disk has needed.
 #[derive(Default)]
 pub struct CatchUpTime {
     has_waited_in_vain: bool,
@@ -33,9 +33,9 @@ impl CatchUpTime {
 }
 
 impl TrialCluster {
-    /// Repeats the reads that are behind `before` and the `earlier` answers, and adds the new
-    /// answers to `answers`. Returns a failure if they stay behind while the machine withholds time,
-    /// so that they prove nothing.
+    /// Repeats the reads that lag behind `before` and the `earlier` responses, and adds the new
+    /// responses to `answers`. Returns a failure if they stay behind while the host withholds time,
+    /// since they then prove nothing.
     pub async fn catch_up(
         &mut self,
         before: &History,
@@ -63,24 +63,25 @@ impl TrialCluster {
                 return Ok(machine.and_then(|watch| excuse_wait(watch, began)));
             }
 
-            // Most starts need no wait, and a sample of the machine is not free.
+            // Start watching the host only here. Most starts need no wait, and samples are not
+            // free.
             machine.get_or_insert_with(MachineWatch::start);
             sleep(poll_interval(waited).min(limit - waited)).await;
             waited = began.elapsed();
-            // No request would notice the end of a worker.
+            // Check for exits, since no request would notice the end of a worker process.
             if let Ok(event) = self.running.exits.try_recv() {
                 let what = "starts, and then ends";
                 return Ok(Some(describe_exit(&self.running.live, &event, what)));
             }
             match self.read_again(&keys, node).await? {
                 Some(events) => answers.extend(events),
-                // The node no longer serves, so its last answers stand.
+                // The node no longer serves, so its last responses are final.
                 None => return Ok(None),
             }
         }
     }
 
-    /// Repeats the reads of these keys. `None` if they get no answer.
+    /// Repeats the reads of these keys. Returns `None` if they get no response.
     async fn read_again(
         &self,
         keys: &BTreeSet<Value>,
@@ -99,7 +100,8 @@ impl TrialCluster {
     }
 }
 
-/// The failure of a wait in vain, if the machine has withheld time since it `began`.
+/// Returns a failure that excuses a wait in vain, if the host has withheld time since the wait
+/// `began`.
 fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<RestartFailure> {
     let shortage = watch.finish().shortage(&(began..Instant::now()))?;
     Some(RestartFailure {

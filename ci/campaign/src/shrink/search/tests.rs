@@ -1,4 +1,4 @@
-//! The search against systems that are only a rule.
+//! Tests the search of `shrink` against fake systems that are only a rule.
 
 use serde_json::json;
 use tribunal_plan::testing::resolved;
@@ -18,12 +18,12 @@ const STALE: [&str; 9] = [
     "await 25 writes",
 ];
 
-/// From the steps of a plan, the round in which it fails, or `None` if it ends as unknown.
+/// Maps the steps of a plan to the round in which it fails, or to `None` if it ends as unknown.
 type Rule = fn(&str) -> Option<u32>;
 
 const NEVER: u32 = 1000;
 
-/// Each round takes a second.
+/// A runner without a cluster, in which each round takes a second.
 struct FakeRunner {
     rule: Rule,
     runs_left: u32,
