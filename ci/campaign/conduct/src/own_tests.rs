@@ -1,4 +1,4 @@
-//! Runs the user's tests, each at its time.
+//! Runs the user's tests, each in the stage of the run that its role calls for.
 //!
 //! ```text
 //!   without faults         load                          after the heal
@@ -41,7 +41,8 @@ use tribunal_terminal::units::Time;
 use self::execution::Executor;
 use self::joint_trial::JointTrial;
 
-/// How long a first execution that fails is repeated: ready nodes may still be electing a leader.
+/// The time for which a first execution that fails is repeated. Ready nodes may still be electing a
+/// leader.
 const WARM_UP: Duration = Duration::from_secs(3);
 
 /// The pause after an execution that did not pass. A command may fail within a millisecond.
@@ -53,11 +54,11 @@ pub struct OwnTests {
     executor: Executor,
     run: Arc<RunState>,
     seed: u64,
-    /// The least time from the start of one execution of a worker to that of its next one.
+    /// The least time from the start of one execution of a worker to the start of its next.
     interval: Duration,
-    /// How long an execution without a result is repeated after the heal.
+    /// The time for which an execution without a result is repeated after the heal.
     recovery_limit: Duration,
-    /// A serial driver holds it alone.
+    /// The lock that a serial driver holds exclusively.
     turn: RwLock<()>,
     needs_host_names: bool,
     has_containers: bool,
@@ -90,8 +91,8 @@ impl OwnTests {
         &self.executor.plan
     }
 
-    /// Runs the tests once without faults. An error is the user's: a test that fails now says nothing
-    /// about faults. If a node has ended meanwhile, the error says so.
+    /// Runs the tests once without faults. A failure is a usage error, since it says nothing about
+    /// faults. If a node has ended meanwhile, the error says so.
     pub async fn try_on(self: &Arc<Self>, running: &mut RunningCluster) -> anyhow::Result<()> {
         if self.awaits_setup_signal {
             setup_signal::wait(running).await?;
@@ -129,7 +130,7 @@ impl OwnTests {
         }
         self.try_drivers_together().await?;
 
-        // Many tests expect an empty system, or one for themselves.
+        // Also try copies in parallel. Many tests expect an empty system, or one for themselves.
         let mut copies = JoinSet::<anyhow::Result<Execution>>::new();
         for command in self.plan().with_role(Command) {
             for worker in 0..self.plan().parallel {
@@ -180,7 +181,7 @@ impl OwnTests {
                     "still waiting: `{name}` {how}, and is repeated for up to {limit:?}\n{output}"
                 ));
             }
-            // Each of these executions leaves its output.
+            // Pause longer as time passes, since each of these executions leaves its output.
             sleep(RETRY_INTERVAL.max(began.elapsed() / 10)).await;
         }
     }
@@ -225,7 +226,7 @@ impl OwnTests {
         )))
     }
 
-    /// Starts the commands that run under faults. `has_faults` is whether any will come.
+    /// Starts the commands that run under faults. `has_faults` says whether any fault will come.
     pub fn spawn_drivers(self: &Arc<Self>, has_faults: bool) -> JoinSet<anyhow::Result<()>> {
         self.executor.enter(TestStage::Load);
         let of_roles = |roles: &[_]| -> Vec<TestCommand> {
@@ -294,13 +295,14 @@ impl OwnTests {
         self.plan().shows_recovery_only
     }
 
-    /// Whether only a pass of the test shows that the system works again.
+    /// Returns whether only a pass of the test shows that the system works again.
     pub fn must_pass_between_faults(&self) -> bool {
         self.shows_recovery_only()
             || self.run.entry.has_only_tests() && self.plan().has_role(Command)
     }
 
-    /// Whether a command is a part of its node, and not a client on the network.
+    /// Returns whether any command runs inside its node's container, and not as a client on the
+    /// network.
     pub fn runs_in_container(&self) -> bool {
         self.plan()
             .commands
@@ -312,14 +314,14 @@ impl OwnTests {
         self.interval
     }
 
-    /// The time of the last execution without faults.
+    /// Returns the time that the last execution without faults took.
     pub fn suite_time(&self) -> Duration {
         let executions = self.executor.executions();
         let last = executions.iter().rfind(|it| it.stage == TestStage::Trial);
         last.map_or(Duration::ZERO, |it| it.ended - it.began)
     }
 
-    /// Waits until an execution passes that begins from now on. Returns false if none does in time.
+    /// Waits until an execution that begins from now on passes. Returns false if none does in time.
     pub async fn await_pass(&self) -> bool {
         let healed = self.run.recorder.started().elapsed();
         loop {
@@ -338,13 +340,14 @@ impl OwnTests {
         }
     }
 
-    /// Lets no more executions begin.
+    /// Stops new executions from beginning.
     pub fn end_load(&self) {
         self.executor.enter(TestStage::Heal);
     }
 
-    /// Lets the running executions come to their end, or kills them: if the run ends early, or if an
-    /// `eventually_` command follows. A singleton driver may end, or its only result would be lost.
+    /// Lets the running executions finish. Kills them instead if the run ends early, or if an
+    /// `eventually_` command follows. A singleton driver may finish even before such a command, or
+    /// its only result would be lost.
     pub fn end_heal(&self, ends_early: bool) {
         let is_eventually_next =
             self.plan().has_role(Eventually) && !self.plan().has_role(SingletonDriver);
@@ -390,12 +393,13 @@ impl OwnTests {
         Ok(())
     }
 
-    /// Whether the run ends with the last command of a template, which may do that.
+    /// Returns whether the run ends with the last command of a template, which may destroy data.
     pub fn may_destroy_data(&self) -> bool {
         self.plan().has_role(Eventually) || self.plan().has_role(Finally)
     }
 
-    /// A `finally_` command relies on all earlier commands having ended by themselves.
+    /// Returns whether the `finally_` command must be skipped. It relies on all earlier commands
+    /// having ended by themselves.
     fn must_skip_finally(&self) -> bool {
         self.plan().has_role(Finally) && self.executor.was_any_killed()
     }
@@ -408,7 +412,7 @@ impl OwnTests {
     ) -> anyhow::Result<()> {
         let processes = cluster.processes();
         let mut nodes = cluster.nodes();
-        // A node that has ended before is a crash.
+        // A node that ended before this command has crashed.
         nodes.retain(|node| processes.may_exit(*node).is_ok());
 
         self.run_until_result(command).await?;
@@ -444,8 +448,8 @@ impl OwnTests {
         self.executor.is_text_given(&run.to_string_lossy())
     }
 
-    /// Runs a command until it has a result. One that visits the nodes in turn needs one at each of
-    /// them, or at any if there are standbys.
+    /// Runs a command until it has a result. A command that visits the nodes in turn needs a result
+    /// at each of them, or at any if there are standbys.
     async fn run_until_result(&self, command: &TestCommand) -> anyhow::Result<()> {
         let is_for_each = command.role.meets_faults() && self.plan().names_a_node(command);
         let count = if is_for_each {
@@ -456,7 +460,7 @@ impl OwnTests {
         let mut left: Vec<usize> = (0..count).collect();
 
         let mut deadline = Instant::now();
-        // Otherwise it has had that time already.
+        // If the faults were stopped, the suite has had its time to recover already.
         if !self.after_heal.lock().has_stopped_faults {
             deadline += self.recovery_limit;
         }
@@ -478,7 +482,7 @@ impl OwnTests {
             if is_enough {
                 return Ok(());
             }
-            // A failure that was excused just before the deadline leaves the last word to the next one.
+            // If a failure was excused just before the deadline, the next execution decides.
             if Instant::now() >= deadline && !is_excused {
                 return Ok(());
             }

@@ -1,4 +1,4 @@
-//! The verdict of the user's tests.
+//! Decides the verdict of the user's tests from their executions.
 
 use std::collections::BTreeSet;
 
@@ -23,12 +23,12 @@ use super::circumstances::{describe, describe_fault_before, describe_versions};
 const FAULTS_NAMED: usize = 4;
 const LINE_LENGTH_MAX: usize = 200;
 
-/// The number of words of output by which summaries tell failures apart.
+/// The number of words of output by which summaries distinguish failures.
 const KIND_WORDS: usize = 8;
 
 pub const RESET_ADVICE: &str = "let it remove its data first, as in `-- sh -c './reset && ./test'`, or with Django's --noinput";
 
-/// `None` if the run has no tests.
+/// Returns the check of the user's tests, or `None` if the run has no tests.
 pub fn check(record: &RunRecord) -> Option<Check> {
     let tests = record.tests.as_ref()?;
     let counts = count(record);
@@ -78,7 +78,7 @@ pub fn count(record: &RunRecord) -> Vec<TestCounts> {
     all
 }
 
-/// `test` in quotes, with its node if its command names one.
+/// Returns the name of an execution in quotes, with its node if its command names one.
 fn title(execution: &Execution, tests: &TestRecord) -> String {
     let mut commands = tests.plan.commands.iter();
     let command = commands.find(|it| it.name == execution.name);
@@ -88,7 +88,7 @@ fn title(execution: &Execution, tests: &TestRecord) -> String {
     }
 }
 
-/// The executions that the end of the load has cut off.
+/// Returns the executions that the end of the load has cut off.
 fn killed_drivers(tests: &TestRecord) -> Vec<&Execution> {
     let singleton = tests.plan.with_role(TestRole::SingletonDriver).next();
     let is_cut_off = |it: &&Execution| match it.end {
@@ -124,7 +124,8 @@ pub fn notes(record: &RunRecord) -> Vec<String> {
     notes
 }
 
-/// `None` if it does not matter, because no fault took effect or no command ran under faults.
+/// Decides whether the tests contacted a node. `None` if it does not matter, because no fault took
+/// effect or no command ran under faults.
 fn contact(tests: &TestRecord, record: &RunRecord) -> Option<Contact> {
     let evidence = tests.after_heal.contact.as_ref()?;
     let has_drivers = tests.plan.commands.iter().any(|it| it.role.meets_faults());
@@ -139,8 +140,8 @@ fn contact(tests: &TestRecord, record: &RunRecord) -> Option<Contact> {
     Some(evidence.judge(&Vec::from_iter(later), &record.course.faults))
 }
 
-/// Whether a `command` that contacts no node may be meant so: it looks at the nodes' files, or it only
-/// passes the time while the nodes check themselves.
+/// Returns whether a `command` may contact no node on purpose: it looks at the nodes' files, or it
+/// only passes the time while the nodes check themselves.
 fn has_other_evidence(tests: &TestRecord, record: &RunRecord) -> bool {
     let reports = record.findings.reports();
     let has_patterns = reports.iter().any(|it| it.kind.is_about_logs());
@@ -148,7 +149,8 @@ fn has_other_evidence(tests: &TestRecord, record: &RunRecord) -> bool {
         && (tests.knows_node_files || has_patterns || record.findings.has_node_assertions)
 }
 
-/// The last command may shut a node down, but a node that reports an error may also have crashed.
+/// Returns a doubt if a node ended with an error during the last command. That command may shut a
+/// node down, but the node may also have crashed.
 fn why_end_is_unclear(tests: &TestRecord) -> Option<Failure> {
     let mut ends = tests.after_heal.ended_nodes.iter();
     let (node, exit) = ends.find(|(_, exit)| *exit != Exit::Code(0) && !exit.from_outside())?;
@@ -176,7 +178,7 @@ fn why_no_contact(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
     ))
 }
 
-/// The time of the first failed execution, if no test has failed in another way than by hanging.
+/// Returns the time of the first failed execution, if all failed tests only hung.
 fn time_of_hang(tests: &TestRecord) -> Waited {
     let mut failed = tests
         .executions
@@ -195,7 +197,7 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     let faults = match met.len() {
         0 => describe_fault_before(&record.course.faults, failed.began),
         count => {
-            // The last ones are the closest to the failure.
+            // Name the last faults, which are the closest to the failure.
             let earlier = count.saturating_sub(FAULTS_NAMED);
             let named = joined(met[earlier..].iter().map(|fault| describe(fault)), "; ");
             match earlier as u64 {
@@ -251,7 +253,7 @@ fn violation(about: String, failed: &Execution, tests: &TestRecord, record: &Run
     Check::invalid(TESTS, about, witness, lines.join("\n"), time_of_hang(tests)).saying(says)
 }
 
-/// The part of a failure that is the same in other runs: its cause, without the numbers.
+/// Returns the part of a failure that is the same in other runs: its cause, without the numbers.
 fn way_of_failing(failed: &Execution) -> String {
     let cause = failed.output.as_ref().and_then(|it| it.cause.as_ref());
     let line = cause.map_or("", |line| line.trim());
@@ -292,7 +294,8 @@ fn why_too_little(tests: &TestRecord, record: &RunRecord) -> Option<Failure> {
         return Some(reason);
     }
 
-    // The last commands judge for drivers that were killed for them, and in a run without drivers.
+    // The last commands give the result for drivers that were killed to make way for them, and for
+    // a run without drivers.
     let has_drivers = tests.plan.commands.iter().any(|it| it.role.meets_faults());
     let leaves_it_to_last = !has_drivers
         || tests.plan.has_role(TestRole::Eventually) && !killed_drivers(tests).is_empty();

@@ -1,4 +1,5 @@
-//! The rules of the verdict, each on a record that differs from a valid one in as little as possible.
+//! Tests the rules of the verdict, each on a record that differs from a valid one in as little as
+//! possible.
 
 mod builder;
 mod control;

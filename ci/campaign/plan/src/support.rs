@@ -1,4 +1,5 @@
-//! Refuses what a system or this machine cannot do.
+//! Checks a plan before a run starts, and refuses the faults, workloads and options that the system
+//! or this host does not support.
 
 use std::path::Path;
 
@@ -47,6 +48,7 @@ pub fn check_faults(
         && faults.contains(&FaultKind::Upgrade)
     {
         for service in info.services().filter(|it| it.upgrade.is_some()) {
+            // The first node of the service. Without named services, that is node 1.
             let first = service.in_stack().map_or(1, |it| *it.nodes().start());
             if let Err(why) = versions.may_change(first) {
                 refuse!("{name}: {why}");
@@ -56,19 +58,22 @@ pub fn check_faults(
     Ok(())
 }
 
-/// Why this machine cannot inject a kind of fault into the nodes of any service, if it cannot.
+/// Returns the reason why this host cannot inject a kind of fault. Among several services, returns
+/// `None` if at least one of them can have the fault.
 fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Option<String> {
     let Some(stack) = info.stack() else {
         return kind.lacking(&adapter.programs());
     };
     let services = stack.lasting_services();
     let obstacles = services.map(|it| info.of_service(it).find_obstacle(kind));
+    // Collecting into an `Option` gives `None` as soon as one service has no obstacle.
     obstacles
         .collect::<Option<Vec<String>>>()?
         .into_iter()
         .next()
 }
 
+/// Returns the advice that ends the error about a system with no files to damage.
 fn damage_hint(adapter: &dyn System) -> String {
     match adapter.described_in() {
         _ if adapter.is_elsewhere() => ", since they run elsewhere; leave out damage".to_owned(),
@@ -89,6 +94,7 @@ fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()>
     };
 
     let name = &info.name;
+    // List the usual faults first, and then the description's own, without repeats.
     let mut own = info.own_faults();
     own.retain(|own| !info.faults.contains(own));
     let there_is = List([&info.faults[..], &own].concat());
@@ -112,6 +118,7 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
 
     let name = adapter.name();
     let mut remedies = Vec::new();
+    // A table in the manifest can add these two kinds.
     if let FaultKind::Membership | FaultKind::Upgrade = kind
         && let Some(file) = adapter.described_in()
     {
@@ -184,6 +191,7 @@ pub fn check_load(info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Refuses `--compact-after` for a system that has no log to compact.
 pub fn check_compaction(adapter: &dyn System, compact_after: Option<u32>) -> anyhow::Result<()> {
     if let Some(after) = compact_after
         && !adapter.capabilities().contains(&Capability::Compaction)
@@ -194,7 +202,7 @@ pub fn check_compaction(adapter: &dyn System, compact_after: Option<u32>) -> any
     Ok(())
 }
 
-/// Refuses faults at a moment if the harness cannot see it: a call on files, or a line of a log.
+/// Refuses a fault whose trigger point, a file operation or a log line, the harness cannot observe.
 pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Result<()> {
     let mut events = schedule.faults.iter().filter_map(|fault| fault.after);
     if adapter.is_elsewhere() && events.any(|it| matches!(it, TriggerEvent::Log(_))) {
@@ -238,6 +246,7 @@ pub fn check_crashes(
     let scheduled = schedule.faults.iter();
     let scheduled = scheduled.filter_map(|fault| fault.crash.as_ref());
 
+    // Check the crash points from the options and those in the schedule.
     for output in asked.chain(scheduled.map(|place| &place.after)) {
         let (Some(carrier), Some(of)) = (output.after.is_a(), &output.of) else {
             continue;
@@ -264,7 +273,7 @@ mod tests {
 
     use crate::testing::planned;
 
-    /// A system that is never started, with these capabilities.
+    /// A stub of a system that has the capabilities `known` and is never started.
     struct Deaf {
         known: &'static [Capability],
     }

@@ -1,4 +1,9 @@
-//! The options that each run of a soak draws from its seed, unless the user has fixed them.
+//! Varies the runs of a soak. Each run chooses its workload, faults, load and settings from its
+//! seed, unless the user has fixed them.
+//!
+//! The *usual* plan is the one that the user's options give without any such choice. A *steered*
+//! run has a schedule that the soak supplies, and a *ladder* is a series of steered runs with long
+//! outages.
 //!
 //! A run with a few kinds of fault has many of each, and no other kind hides their effects (Groce
 //! et al., "Swarm testing", ISSTA 2012, section 2).
@@ -28,11 +33,11 @@ use super::series::{DrawnParts, SeriesState};
 use super::types::{List, SettingArg};
 use super::{Plan, UserOptions, support, variety};
 
-/// A run has up to this many kinds of fault, not counting their companions.
+/// The most kinds of fault in one run, not counting their `COMPANIONS`.
 const KINDS_MAX: usize = 4;
 
-/// These find the most bugs. Every run has some of them, beginning with the first, and they are added
-/// so many times as often as other kinds.
+/// The kinds of fault that find the most bugs. They take turns, in this order, so that every run
+/// has some of them.
 const MAIN_KINDS: [FaultKind; 6] = [
     FaultKind::Kill,
     FaultKind::Partition,
@@ -41,87 +46,98 @@ const MAIN_KINDS: [FaultKind; 6] = [
     FaultKind::Damage,
     FaultKind::Pause,
 ];
+/// The weight of a main kind when further kinds are added at random. Most other kinds weigh 1.
 const MAIN_WEIGHT: u32 = 5;
 
-/// The main kinds have all had their turn after this many runs.
+/// The number of runs after which all main kinds have had their turn.
 const MAIN_ROUND: usize = 3;
 
-/// Their histories show the order of all writes, so they come before the others.
+/// The workloads whose histories show the order of all writes. They come before the others.
 const KEEN_WORKLOADS: [&str; 3] = ["list-append", "register", "log"];
 
-/// Their answers show little of the data, so they come last.
+/// The workloads whose responses show little of the data. They come last.
 const DULL_WORKLOADS: [&str; 3] = ["unique-ids", "lock", "echo"];
 
-/// What the first kind does may stay hidden until the second one comes: a failed sync loses data
-/// with the power, and a damaged node may serve its files only when it leads.
+/// Pairs of faults in which the first kind brings the second into the run. The effect of the first
+/// may stay hidden until the second comes: a failed sync loses data only at a power loss, and a
+/// damaged node may serve its files only when it leads.
 const COMPANIONS: [(FaultKind, FaultKind); 2] = [
     (FaultKind::DiskError, FaultKind::PowerLoss),
     (FaultKind::Damage, FaultKind::Kill),
 ];
 
-/// A slow cluster gets one damaged file in half a minute, and at first it has no old ones.
+/// The shortest load of a run with damaged files. A slow cluster gets one damaged file in half a
+/// minute, and at first it has no old files.
 const DAMAGE_LOAD_MIN: Duration = Duration::from_secs(75);
 
-// A value that stands twice is drawn twice as often.
+// A value that is listed twice is chosen twice as often.
 const SIZES: [Sizes; 4] = [Sizes::Small, Sizes::Mixed, Sizes::Mixed, Sizes::Large];
 const RATES: [f64; 4] = [DEFAULT_RATE, DEFAULT_RATE, 2_000.0, 10_000.0];
 
-/// The number of clients, as a multiple of the usual one.
+/// The factors by which a run may multiply the usual number of clients.
 const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
 
-/// Transactions can race for the creation of a key only once, so some runs replace their keys early.
+/// The number of operations per key in runs that replace their keys early. Transactions can race
+/// for the creation of a key only once.
 const FEW_OPS_PER_KEY: u32 = 20;
 const OPS_PER_KEY: [u32; 2] = [DEFAULT_OPS_PER_KEY, FEW_OPS_PER_KEY];
 
-/// A node must fall far behind in a short time, so a steered run has the most of both.
+/// The rate of a steered run. A node must fall far behind in a short time, so such a run has the
+/// highest rate and the most clients.
 const FULL_RATE: f64 = 10_000.0;
 const FULL_CLIENT_FACTOR: u16 = 6;
 
-/// Mixed values come first. They are almost as many as small ones, and also reach the thresholds
-/// that count bytes.
+/// The sizes of values that successive ladders use. Mixed values come first: a load writes almost
+/// as many of them as of small values, and they also reach the thresholds that count bytes.
 const LADDER_SIZES: [Sizes; 4] = [Sizes::Mixed, Sizes::Large, Sizes::Mixed, Sizes::Small];
 
-/// One of this many series of outages draws its settings as a blind run does.
+/// One in this many ladders chooses its settings in the same way as a random run.
 const DRAWN_SETTINGS_PERIOD: usize = 3;
 
-/// Two in three of a register's usual operations are reads, and no node falls behind by those.
+/// The share of reads in a register's operations under full load. Usually two in three are reads,
+/// but reads make no node fall behind.
 const FULL_LOAD_READS: Share = Share(15);
 
+/// Mixed into the seed, so that the choices here have their own stream of random numbers.
 const STREAM: u64 = 0x73_7761_726d;
 
-/// Settings have a stream of their own, so that `[vary]` changes no other choice of a seed.
+/// The random stream for settings. It is separate, so that `[vary]` changes no other choice of a
+/// seed.
 const SETTINGS_STREAM: u64 = 0x7661_7279;
 
+/// Generates the plans for the runs of a soak.
 pub struct Swarm {
     options: UserOptions,
-    /// The plan with nothing drawn.
+    /// The plan without any random choice.
     usual: Plan,
-    /// The workloads and the kinds of fault to draw from. Empty if there is no choice.
+    /// The workloads and the kinds of fault to choose from. Empty if there is no choice.
     workloads: Vec<&'static str>,
     faults: Vec<FaultKind>,
-    /// For each setting that varies, the values next to its usual one.
+    /// For each setting that varies, its values other than the usual one.
     settings: Vec<Vec<SettingArg>>,
 }
 
-/// The plan of one run, and what was drawn for it.
+/// The plan of one run, and the choices that were made for it.
 pub struct DrawnPlan {
     pub plan: Plan,
     pub choices: Vec<Choice>,
 }
 
-/// The strength of a load, as far as no flag fixes it.
+/// The strength of a load. A flag overrides the field that it corresponds to.
 struct LoadShape {
     sizes: Sizes,
     client_factor: u16,
     rate: f64,
-    /// Only for transactions.
+    /// The number of operations per key. Applies only to transactions.
     ops_per_key: u32,
 }
 
 impl Swarm {
-    /// `usual` is the plan that `options` resolve to, with its network chosen.
+    /// Finds the options that can vary. `usual` is the plan that `options` resolve to, with its
+    /// network chosen.
     pub fn new(options: UserOptions, usual: Plan) -> anyhow::Result<Swarm> {
-        // Flags for faults are meant for all the usual ones.
+        // Flags that tune faults apply to all the usual kinds, so with such flags every run keeps
+        // them all.
         let draws_faults = match options.faults {
             Some(FaultsArg::All) => true,
             Some(FaultsArg::These(_)) => false,
@@ -150,7 +166,7 @@ impl Swarm {
         !self.faults.is_empty()
     }
 
-    /// The workloads, kinds of fault and settings that a long soak should all have.
+    /// Returns the workloads, kinds of fault and settings that a long soak should cover.
     pub fn expected_choices(&self) -> Vec<Choice> {
         let workloads = self
             .workloads
@@ -166,25 +182,26 @@ impl Swarm {
         &self.usual
     }
 
-    /// Whether the user has left the targets and times of faults to the soak.
+    /// Returns whether the user has left the targets and times of faults to the soak.
     pub fn can_steer(&self) -> bool {
         self.usual.faults.is_drawn() && self.options.draw == FaultOptions::default()
     }
 
-    /// The run that `tribunal run` makes with this seed.
+    /// Returns the same plan that `tribunal run` would make with this seed.
     pub fn opening(&self, seed: u64) -> DrawnPlan {
         let plan = self.usual_with(seed).in_series(0);
         let choices = self.list_workload_and_faults(&plan);
         DrawnPlan { plan, choices }
     }
 
-    /// Draws the run that has this `turn` among the drawn runs of all shards, from 0.
+    /// Generates a random run. `turn` is its position among the random runs of all shards, from 0.
     pub fn draw(&self, seed: u64, turn: usize) -> DrawnPlan {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let faults = self.draw_faults(turn, &mut rng);
         let settings = self.draw_settings(seed);
 
-        // A short load may have no room for these faults.
+        // A short load may have no room for these faults. The run then falls back on the usual
+        // plan.
         let resolved = self.resolve(self.workload_in(turn), faults, &settings, seed);
         let mut plan = resolved.unwrap_or_else(|_| self.usual_with(seed));
 
@@ -205,8 +222,8 @@ impl Swarm {
         self.complete(plan, &settings, &shape)
     }
 
-    /// The load for a series of long outages. The first ones have the usual workload, and no usual
-    /// value from `[vary]`.
+    /// Chooses the load for a series of long outages. `ladder` is the number of the series, from 0.
+    /// The first series have the usual workload, and no usual value from `[vary]`.
     pub fn choose_load(&self, seed: u64, ladder: usize) -> LoadChoice {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
         let settings = if (ladder + 1).is_multiple_of(DRAWN_SETTINGS_PERIOD) {
@@ -216,6 +233,7 @@ impl Swarm {
             unusual.cloned().collect()
         };
 
+        // Odd ladders keep the first workload. Even ladders go through all workloads in turn.
         let workload_turn = if ladder.is_multiple_of(2) {
             ladder / 2
         } else {
@@ -228,14 +246,15 @@ impl Swarm {
         }
     }
 
-    /// The plan with this schedule under full load. Flags, and the manifest as it is now, overrule
-    /// the choice.
+    /// Returns the plan that runs this schedule under full load. Flags and the current manifest
+    /// override `choice`.
     pub fn steer(
         &self,
         seed: u64,
         choice: &LoadChoice,
         (schedule, length): (&Schedule, Duration),
     ) -> anyhow::Result<DrawnPlan> {
+        // Ignore a workload or a setting in `choice` that this soak does not offer.
         let workload = self.workloads.iter().find(|it| **it == choice.workload);
         let workload = workload.unwrap_or(&self.usual.load.workload.name);
         let mut settings = self.settings.concat();
@@ -252,7 +271,7 @@ impl Swarm {
         if plan.load.workload.is_register() {
             plan.load.reads.get_or_insert(FULL_LOAD_READS);
         }
-        // Under full load, slow answers are usual. More clients would only lengthen the queues.
+        // Under full load, slow responses are normal. More clients would only lengthen the queues.
         if self.options.patience.is_none() {
             plan.load.patience = plan.load.timeout;
         }
@@ -279,10 +298,12 @@ impl Swarm {
         choices
     }
 
-    /// Gives a plan its load, and lists all that was chosen for it.
+    /// Applies `shape` to the load of a plan, and lists all the choices that were made for the
+    /// plan.
     fn complete(&self, mut plan: Plan, settings: &[SettingArg], shape: &LoadShape) -> DrawnPlan {
         let mut choices = self.list_workload_and_faults(&plan);
         choices.extend(self.shape_load(&mut plan, shape));
+        // A plan that fell back on the usual one lacks the chosen settings.
         let applied = settings.iter().filter(|it| plan.system.set.contains(it));
         choices.extend(applied.map(|it| DrawnOption::Settings.with(it)));
 
@@ -310,12 +331,13 @@ impl Swarm {
         self.workloads
             .shuffle(&mut ChaCha8Rng::seed_from_u64(self.usual.seed ^ STREAM));
         self.workloads.sort_by_key(|name| {
+            // `false` sorts first: the usual workload, then the keen ones, and the dull ones last.
             let is_keen = KEEN_WORKLOADS.contains(name);
             (*name != usual, !is_keen, DULL_WORKLOADS.contains(name))
         });
     }
 
-    /// In every second round, the dull workloads have no turn.
+    /// Returns the workload of a turn. Every second pass through the list skips `DULL_WORKLOADS`.
     fn workload_in(&self, turn: usize) -> &'static str {
         let all = self.workloads.iter();
         let better = all.clone().filter(|name| !DULL_WORKLOADS.contains(name));
@@ -323,7 +345,8 @@ impl Swarm {
         in_turn(&rounds, turn).unwrap_or(self.usual.load.workload.name)
     }
 
-    /// The main kinds take turns, and so do the others, so that a short soak has many of them.
+    /// Chooses the kinds of fault for a turn. The main kinds take turns, and so do the others, so
+    /// that a short soak covers many kinds.
     fn draw_faults(&self, turn: usize, rng: &mut ChaCha8Rng) -> Vec<FaultKind> {
         let mut faults = self.usual.faults.kinds.0.clone();
         if !self.draws_faults() {
@@ -339,7 +362,7 @@ impl Swarm {
             drawn = Vec::from_iter(main.iter().copied().take(2));
         }
 
-        // Each soak begins with another of these.
+        // Add one of the other kinds. The soak's seed decides which of them has the first turn.
         let others = Vec::from_iter(faults.iter().copied().filter(|it| !main.contains(it)));
         let first = self.usual.seed as usize % faults.len();
         drawn.extend(in_turn(&others, first + turn));
@@ -352,6 +375,7 @@ impl Swarm {
                 1
             }
         };
+        // Fill up with a random number of further kinds.
         for _ in drawn.len()..rng.random_range(drawn.len()..=KINDS_MAX) {
             drawn.extend(faults.choose_weighted(rng, weigh).ok());
         }
@@ -361,18 +385,22 @@ impl Swarm {
             }
         }
 
+        // Filtering the usual list removes duplicates, and companions that the run cannot have.
         faults.retain(|kind| drawn.contains(kind));
         faults
     }
 
-    /// The settings that leave their usual value, which is as likely as each of the others.
+    /// Chooses the settings that differ from their usual value. The usual value is as likely as
+    /// each other value.
     fn draw_settings(&self, seed: u64) -> Vec<SettingArg> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
+        // The index past the end means the usual value, for which `get` returns `None`.
         let draw =
             |others: &Vec<SettingArg>| others.get(rng.random_range(0..=others.len())).cloned();
         self.settings.iter().filter_map(draw).collect()
     }
 
+    /// Applies the parts of `shape` that no flag fixes, and returns them as choices.
     fn shape_load(&self, plan: &mut Plan, shape: &LoadShape) -> Vec<Choice> {
         let (sizes, factor, rate) = (shape.sizes, shape.client_factor, shape.rate);
         let mut choices = Vec::new();
@@ -411,7 +439,8 @@ impl Swarm {
         choices
     }
 
-    /// The plan with this workload, these faults and these further settings, if it can be run.
+    /// Returns the plan with this workload, these faults and these further settings, or an error if
+    /// it cannot be run.
     fn resolve(
         &self,
         workload: &str,
@@ -437,7 +466,7 @@ impl Swarm {
             net: Some(usual.system.net),
             seed: Some(seed),
             set: [&self.options.set, settings].concat(),
-            // Its note has been printed.
+            // Resolving the bug again would print its note a second time. It is copied below.
             bug: None,
             ..self.options.clone()
         })?;
@@ -447,7 +476,8 @@ impl Swarm {
         Ok(plan)
     }
 
-    /// The values from `[vary]`, unless `--set` has fixed them. A bad one is refused before the night.
+    /// Returns the values from `[vary]` for each setting that `--set` has not fixed. Refuses a bad
+    /// value before the soak begins.
     fn find_settings(&self) -> anyhow::Result<Vec<Vec<SettingArg>>> {
         let usual = &self.usual;
         let Some(manifest) = usual.system.info.manifest() else {
@@ -464,6 +494,7 @@ impl Swarm {
             }
         }
 
+        // Resolve a plan with each value, only to find mistakes early.
         for setting in settings.iter().flatten() {
             let (workload, faults) = (usual.load.workload.name, usual.faults.kinds.0.clone());
             let plan = self.resolve(workload, faults, std::slice::from_ref(setting), usual.seed);
@@ -472,16 +503,19 @@ impl Swarm {
         Ok(settings)
     }
 
-    /// The workloads that the system supports and that fit the user's options, if there are several.
+    /// Returns the workloads that the system supports and that fit the user's options. Empty if the
+    /// usual workload is the only choice.
     fn find_workloads(&self) -> anyhow::Result<Vec<&'static str>> {
         let (usual, info) = (&self.usual, &self.usual.system.info);
         let mut workloads = info.workloads();
-        // Those of the program's protocols only share the names of some operations.
+        // A workload of one of this program's protocols does not fit a manifest. They only share
+        // the names of some operations.
         let is_foreign = |it: &WorkloadInfo| {
             matches!(it.object, ObjectKind::Custom(_)) && info.manifest().is_some()
         };
         workloads.retain(|it| info.supports(it) && !is_foreign(it) && !it.has_only_tests());
 
+        // A list in the manifest decides. Without one, only a known client gets other workloads.
         match info
             .manifest()
             .filter(|it| !it.says.client.workloads.is_empty())
@@ -503,6 +537,7 @@ impl Swarm {
             None => return Ok(Vec::new()),
         }
 
+        // Keep the workloads that work with the user's other options.
         workloads.retain(|workload| {
             let plan = self.resolve(workload.name, usual.faults.kinds.0.clone(), &[], usual.seed);
             plan.is_ok_and(|plan| support::check_load(info, &plan.load).is_ok())
@@ -515,8 +550,9 @@ impl Swarm {
         })
     }
 
-    /// Whether the client comes with this program. The operations of another one do not tell its
-    /// workloads: `add` may be for a set or a counter, and `txn` may know only `append`.
+    /// Returns whether the client comes with this program. The operations of any other client do
+    /// not identify its workloads: `add` may be for a set or a counter, and `txn` may know only
+    /// `append`.
     fn knows_client(&self) -> bool {
         let info = &self.usual.system.info;
         let is_ours = match info.manifest() {
@@ -526,17 +562,18 @@ impl Swarm {
         is_ours && info.own_workloads.is_empty() && !info.conventions.has_fixed_load
     }
 
-    /// Whether a workload asks what the usual one suggests that the system promises, and has verdicts.
+    /// Returns whether a workload can reach a verdict, and demands no more than the system appears
+    /// to promise, going by its usual workload.
     fn is_promised(&self, workload: &WorkloadInfo) -> bool {
         if workload.name == self.usual.load.workload.name {
             return true;
         }
-        // Below this level, only lists show the order of their writes.
+        // Below snapshot isolation, only lists show the order of their writes.
         let is_weak = matches!(
             self.usual.checks.judge,
             Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::SnapshotIsolation
         );
-        // It is the usual workload with a weaker checker.
+        // Such a workload only repeats the usual one with a weaker checker.
         let is_repetition = matches!(
             workload.judge,
             Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::Serializable
@@ -545,7 +582,7 @@ impl Swarm {
     }
 }
 
-/// `None` if there are no values.
+/// Returns the value for a turn, cycling through `values`, or `None` if there are none.
 fn in_turn<T: Copy>(values: &[T], turn: usize) -> Option<T> {
     Some(values[turn.checked_rem(values.len())?])
 }
@@ -568,7 +605,7 @@ mod tests {
         Swarm::new(options, usual).unwrap()
     }
 
-    /// All that the first seeds draw for an option.
+    /// Returns all the values that the first 40 seeds choose for an option.
     fn drawn(swarm: &Swarm, option: DrawnOption) -> Vec<String> {
         let choices = (0..40).flat_map(|seed| swarm.draw(seed, seed as usize).choices);
         let values = choices.filter(|it| it.option == option).map(|it| it.value);

@@ -32,12 +32,12 @@ pub struct SystemPlan {
     pub net: NetKind,
     pub set: Vec<SettingArg>,
     pub without: Vec<String>,
-    /// The contract in `info` has these changes already.
+    /// The campaign file's additions to the contract. The contract in `info` includes them already.
     pub wider_contract: WiderContract,
-    /// And its manifest has these.
+    /// The campaign file's limits. The manifest in `info` includes them already.
     pub limits: CampaignLimits,
 
-    // Only built-in systems have these.
+    // Only built-in systems have the settings below.
     pub election_timeout: Option<Time>,
     pub heartbeat: Option<Time>,
     pub disk_delay: Option<Time>,
@@ -69,6 +69,7 @@ impl SystemPlan {
         let limits = options.limits.clone().unwrap_or_default();
         let (mut info, nodes) = choose_nodes(options.nodes.as_ref(), limits.apply_to(info)?)?;
         let wider_contract = options.contract.clone().unwrap_or_default();
+        // With several services, `services_alone` widens the contract of each.
         if info.stack().is_none() {
             wider_contract.apply_to(&mut info.contract);
         }
@@ -105,39 +106,42 @@ impl SystemPlan {
         &self.info.name
     }
 
-    /// The folder of its description, if that is one of the user's.
+    /// Returns the folder of the system's manifest, if the manifest is the user's own.
     pub fn folder(&self) -> Option<&Path> {
         self.info.file().filter(|it| it.is_absolute())?.parent()
     }
 
-    /// Its services. A manifest with `[node]` and a built-in system have one.
+    /// Returns the system's services. A manifest with `[node]` and a built-in system have one
+    /// service.
     pub fn services(&self) -> Stack {
         let named = self.info.stack().cloned();
         named.unwrap_or_else(|| Stack::of_nodes(self.name(), self.nodes))
     }
 
-    /// The services after which its nodes are named, unless these are `n1`, `n2` and so on.
+    /// Returns the services after which the nodes are named, or `None` if the nodes are `n1`, `n2`
+    /// and so on.
     pub fn names(&self) -> Option<Arc<Stack>> {
         self.info.manifest()?.says.stack().cloned()
     }
 
-    /// Gives its names to the nodes of this whole process, which is about to run or to show it.
+    /// Makes this system's node names apply to the whole process, which is about to run or show the
+    /// system.
     pub fn declare_names(&self) {
         node_names::declare(self.names());
     }
 
-    /// The number of nodes that get clients. They are the first ones.
+    /// Returns the number of nodes that get clients. These nodes have the lowest numbers.
     pub fn client_nodes(&self) -> u8 {
         self.services().count_through(Duty::Clients)
     }
 
-    /// The `--nodes` that leaves no number open.
+    /// Returns the value of `--nodes` that gives the number of nodes of every service.
     pub fn nodes_arg(&self) -> NodesArg {
         let stack = self.info.stack();
         stack.map_or(NodesArg::Count(self.nodes), NodesArg::of_stack)
     }
 
-    /// Each service that runs all the time, with the plan for a system of that service alone.
+    /// Returns each service that runs all the time, with a plan for a system of only that service.
     pub fn services_alone(&self) -> Vec<(StackService, SystemPlan)> {
         let stack = self.services();
         let alone = |service: &StackService| {
@@ -168,17 +172,19 @@ impl SystemPlan {
         }
     }
 
-    /// The time for a node in doubt to ask all others, and to ask again: two election timeouts.
+    /// Returns the time that a node in doubt needs to ask all other nodes, and to ask again: two
+    /// election timeouts.
     pub fn blocked_after(&self) -> Duration {
         2 * self.tuning().spans().election
     }
 
-    /// Whether the harness carries single messages between the nodes, unless a fault needs a switch.
+    /// Returns whether the harness relays single messages between the nodes. A fault that needs the
+    /// virtual network may still override this.
     pub fn uses_router(&self) -> bool {
         self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
     }
 
-    /// Prints how to reveal the wrong version that went unnoticed, if there is one.
+    /// Prints how to reveal the seeded bug that went unnoticed, if the run has one.
     pub fn print_bug_hint(&self) -> anyhow::Result<()> {
         if let Some(name) = &self.bug {
             let bug = self.info.bug(name)?;
@@ -187,13 +193,13 @@ impl SystemPlan {
         Ok(())
     }
 
-    /// The longest `limits.recovery` of its services; zero without any.
+    /// Returns the longest `limits.recovery` of any service, or zero if none sets it.
     pub fn promised_recovery(&self) -> Duration {
         let limits = self.info.services().filter_map(|it| it.limits.recovery);
         limits.map(|limit| limit.0).max().unwrap_or_default()
     }
 
-    /// The time for which the manifest lets reads lag, if it says so.
+    /// Returns the time for which the manifest lets reads lag, if it sets one.
     pub fn promised_settle(&self) -> Option<Duration> {
         let limits = self.info.services().filter_map(|it| it.limits.settle);
         limits.map(|limit| limit.0).max()
@@ -231,6 +237,7 @@ impl SystemPlan {
             ("compact-after", self.compact_after.is_some()),
             ("trace", self.trace),
         ]);
+        // A system that has a file is not built in.
         if let Some((file, flag)) = self.info.file().zip(given) {
             let (name, file) = (&self.info.name, file.display());
             refuse!("--{flag} works with built-in systems only; set it for {name} in {file}");
@@ -244,6 +251,7 @@ impl SystemPlan {
             return Vec::new();
         };
         let mut own_workloads = self.info.own_workloads.iter();
+        // The operations of a user's own workload can have any name.
         if own_workloads.any(|workload| workload.has_own_operations()) {
             return Vec::new();
         }
@@ -262,12 +270,14 @@ impl SystemPlan {
     }
 }
 
-/// Whether a user's protocol has properties of its own, which only traces can show.
+/// Returns whether a user's protocol has properties of its own, which can be checked only on
+/// traces.
 fn needs_traces(info: &SystemInfo) -> bool {
     let own = info.own_protocol().filter(|_| info.is_users_protocol());
     own.is_some_and(|(own, _)| !(own.own_properties)().is_empty())
 }
 
+/// Returns a hint that names the known operation that was probably meant, or an empty string.
 fn suggest_operation(operation: &str, known: &[&str]) -> String {
     // The initials of `compare-and-swap` are `cas`.
     let words = operation.split(['-', '_']);
@@ -317,6 +327,7 @@ fn check_addresses(nodes: u8, info: &SystemInfo) -> anyhow::Result<()> {
             }
 
             let hosts = local.hosts.len();
+            // An empty list is fine, but a list must have a name for every node.
             if (1..usize::from(nodes)).contains(&hosts) {
                 refuse!(
                     "{name} has `hosts` for {hosts} nodes; add more names, or leave out --nodes {nodes}"

@@ -1,4 +1,5 @@
-//! A word of `--targets`: some nodes of any service, a service or a node by its name, or an edge.
+//! One word of `--targets`: some nodes of any service, a named service or node, or the connections
+//! from one service to another (an edge).
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,16 +9,18 @@ use tribunal_nemesis::{FaultKind, ServiceEdge, Shape, Target};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TargetChoice {
-    /// Such as `minority`. Among several services, it is meant within each.
+    /// A choice of nodes, such as `minority`. With several services, it applies within each
+    /// service.
     Nodes(Target),
-    /// A service or a node: `db`, `app-1`. With a target, that part of a service: `db.leader`.
+    /// A service or a node: `db`, `app-1`. With a target, only that part of the service:
+    /// `db.leader`.
     Named(String, Option<Target>),
-    /// Such as `app->db`.
+    /// The connections from one service to another, such as `app->db`.
     Edge(ServiceEdge),
 }
 
 impl TargetChoice {
-    /// The part of a service that it means, unless it leaves that open.
+    /// Returns the part of a service that this choice selects, if it names a part.
     pub fn part(&self) -> Option<Target> {
         match self {
             TargetChoice::Nodes(target) | TargetChoice::Named(_, Some(target)) => Some(*target),
@@ -25,7 +28,7 @@ impl TargetChoice {
         }
     }
 
-    /// Whether it means a part of this service, such as its leader.
+    /// Returns whether this choice selects a part of `service`, such as its leader.
     pub fn is_part_of(&self, service: &str) -> bool {
         match self {
             TargetChoice::Nodes(_) => true,
@@ -34,7 +37,7 @@ impl TargetChoice {
         }
     }
 
-    /// Whether a fault of this kind can have it.
+    /// Returns whether a fault of this kind can have this target.
     pub fn fits(&self, kind: FaultKind) -> bool {
         match self {
             TargetChoice::Edge(_) => kind.is_on_clients(),
@@ -49,7 +52,7 @@ impl TargetChoice {
     }
 }
 
-/// The partition that cuts this part of a service off.
+/// Returns the shape of the partition that cuts off this part of a service, if there is one.
 pub fn shape_around(part: Target) -> Option<Shape> {
     match part {
         Target::One => Some(Shape::IsolateOne),
@@ -59,7 +62,7 @@ pub fn shape_around(part: Target) -> Option<Shape> {
     }
 }
 
-/// Any name is taken, because only the plan knows the services.
+/// Accepts any name, because only the plan knows the services.
 impl FromStr for TargetChoice {
     type Err = String;
 

@@ -17,12 +17,13 @@ use tribunal_terminal::exit::usage;
 use super::load::{ClientLimits, LoadPlan, test_limits, test_table};
 use super::system::SystemPlan;
 
-/// When a command runs. All but the first two are the prefixes of Antithesis's test templates.
+/// The role of a command, which decides when it runs. All but the first two roles are prefixes of
+/// file names in Antithesis's test templates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestRole {
-    /// Again and again, and once more after the heal.
+    /// Runs repeatedly, and again after the heal.
     Command,
-    /// Once after the heal, whatever became of the others.
+    /// Runs once after the heal, whatever the results of the other commands.
     Audit,
     First,
     ParallelDriver,
@@ -34,7 +35,7 @@ pub enum TestRole {
 }
 
 impl TestRole {
-    /// Whether it runs while there are faults.
+    /// Returns whether commands of this role run while there are faults.
     pub fn meets_faults(self) -> bool {
         use TestRole::*;
         !matches!(self, Audit | First | Eventually | Finally)
@@ -43,25 +44,27 @@ impl TestRole {
 
 #[derive(Clone, Debug)]
 pub struct TestCommand {
-    /// Its name in reports.
+    /// The command's name in reports.
     pub name: String,
     pub role: TestRole,
     pub program: PathBuf,
     pub arguments: Vec<Template>,
-    /// `None` for a folder in the run, which all such commands share.
+    /// The working directory. `None` means a folder in the run, which all such commands share.
     pub directory: Option<PathBuf>,
 }
 
 impl TestCommand {
-    /// Whether it runs in the container of a node, and so meets that node's faults.
+    /// Returns whether the command runs in the container of a node, and so suffers that node's
+    /// faults.
     pub fn is_in_container(&self) -> bool {
+        // Such a command calls this program's helper, which executes it in the container.
         let words = self.arguments.iter().take(2);
         let words = words.map(|word| word.fill_without_node(Path::new("")));
         words.eq([HELPER_COMMAND, "exec"])
     }
 
-    /// Whether it was written to run beside other drivers in Antithesis, which never runs it alone on
-    /// purpose and lets it take any time.
+    /// Returns whether the command was written to run alongside other drivers in Antithesis.
+    /// Antithesis never runs such a command by itself on purpose, and lets it take any time.
     pub fn may_need_company(&self) -> bool {
         self.role == TestRole::ParallelDriver && self.is_in_container()
     }
@@ -75,12 +78,12 @@ pub struct TestPlan {
     pub parallel: usize,
     pub timeout: Duration,
     pub no_result: Vec<u8>,
-    /// Whether a node may refuse all clients, so that a test has no result there.
+    /// True if a node may refuse all clients, so that a test has no result there.
     pub has_standbys: bool,
-    /// Whether the command may fail from a fault until it has passed again, as an ordinary test suite
-    /// does.
+    /// True if the command may fail from the start of a fault until its next pass, as an ordinary
+    /// test suite does.
     pub shows_recovery_only: bool,
-    /// What of a template does not run, and why.
+    /// Notes on the parts of a template that do not run, with the reasons.
     pub notes: Vec<String>,
 }
 
@@ -113,7 +116,8 @@ impl TestPlan {
             );
         }
 
-        // An empty address would look like a violation, above all to `shrink`.
+        // Check the services and nodes that the commands name. An empty address would look like a
+        // violation, above all to `shrink`.
         let words = commands.iter().flat_map(|it| &it.arguments);
         let words = words.chain(table.environment.values());
         if let Some(manifest) = system.info.manifest()
@@ -127,6 +131,7 @@ impl TestPlan {
             refuse!("a test names {{n{node}}}, so it needs at least --nodes {node}");
         }
 
+        // If the tests are the whole workload, the limits of the load are theirs.
         let limits = if load.workload.has_only_tests() {
             ClientLimits {
                 concurrency: load.concurrency,
@@ -159,7 +164,7 @@ impl TestPlan {
         self.commands.iter().filter(move |it| it.role == role)
     }
 
-    /// Whether the executions of a command differ by their node.
+    /// Returns whether a command's arguments or environment depend on the node that it is run for.
     pub fn names_a_node(&self, command: &TestCommand) -> bool {
         let mut words = command.arguments.iter().chain(self.environment.values());
         words.any(Template::is_for_one)
@@ -170,7 +175,8 @@ impl TestPlan {
     }
 }
 
-/// The commands that run before the heal, and the notes about those of a template that do not.
+/// Returns the commands that run before the heal, and notes on a template's commands that do not
+/// run.
 fn find_main_commands(
     info: &SystemInfo,
     manifest: &Manifest,
@@ -178,6 +184,7 @@ fn find_main_commands(
     load: &LoadPlan,
     seed: u64,
 ) -> anyhow::Result<(Vec<TestCommand>, Vec<String>)> {
+    // The first source wins: the command line, `command`, `folder`, the templates in the images.
     if let Some(directory) = &load.test_directory
         && !load.test.is_empty()
     {
@@ -201,7 +208,7 @@ fn find_main_commands(
     template::read(&folder, seed).map_err(|why| usage(manifest.mistake("folder", why)))
 }
 
-/// The command in a `field` of the table `[test]`.
+/// Returns the command in a `field` of the table `[test]`.
 fn table_command(
     manifest: &Manifest,
     field: &str,
@@ -212,12 +219,13 @@ fn table_command(
     found.map_err(|why| usage(manifest.mistake("test", format!("`{field}`: {why}"))))
 }
 
-/// A command that the user has typed. A built-in system has no manifest.
+/// Resolves a command that the user has typed. `manifest` is `None` for a built-in system.
 pub(crate) fn typed_test(
     manifest: Option<&Manifest>,
     typed: &[String],
     directory: &Path,
 ) -> Result<TestCommand, String> {
+    // A single word with spaces that names no file is a command line in quotes.
     if let [only] = typed
         && only.contains(' ')
         && !directory.join(only).exists()
@@ -238,6 +246,7 @@ pub(crate) fn typed_test(
     find_command(manifest, ("test", TestRole::Command), &words, directory)
 }
 
+/// Fills the manifest's settings into one word of a command, and parses the other placeholders.
 pub(crate) fn parse_word(manifest: Option<&Manifest>, word: &str) -> Result<Template, String> {
     let settings = manifest
         .map(|it| it.says.settings.clone())
@@ -245,8 +254,8 @@ pub(crate) fn parse_word(manifest: Option<&Manifest>, word: &str) -> Result<Temp
     Template::parse(&fill_text(word, &settings).map_err(|mistake| mistake.what)?)
 }
 
-/// Checks that the files of a command exist. One that runs only after the heal would otherwise look
-/// like a violation.
+/// Builds a command, and checks that its files exist. A missing file in a command that runs only
+/// after the heal would otherwise look like a violation.
 fn find_command(
     manifest: Option<&Manifest>,
     (name, role): (&str, TestRole),

@@ -22,7 +22,7 @@ fn a_campaign_is_read_back_as_it_was_written() {
         std::fs::write(&path, written.to_toml(folder.path()).unwrap()).unwrap();
         written.faults.asks_for_pace = written.is_paced();
         written.faults.schedule_file = Some(folder.path().join("schedule.json"));
-        // What was written says how long it lasts, and names its faults.
+        // The written file fixes the time, and names its faults.
         written.time.can_grow = false;
         written.faults.is_default = false;
         let read = Plan::resolve(&UserOptions::read(&path).unwrap());
@@ -100,7 +100,7 @@ fn a_role_that_the_system_lacks_is_refused_up_front() {
 
 #[test]
 fn random_faults_wait_for_a_slow_system_where_nobody_sets_a_pace() {
-    // Whether they wait, and how much longer they are.
+    // Returns whether the faults wait, and how much longer they are.
     let paced = |system: &str, start: u64, mut fields: Value| {
         (fields["system"], fields["seed"]) = (system.into(), 5.into());
         let usual = resolved(fields).unwrap();
@@ -191,7 +191,7 @@ fn a_system_of_ones_own_can_promise_a_level() {
 #[test]
 fn a_cluster_gets_the_faults_that_it_can_have() {
     let faults = |nodes: u8, asked: Option<&str>| {
-        // Whatever the machine, proxies see no packets.
+        // Proxies see no packets, on any host.
         let fields = json!({ "system": "raft", "nodes": nodes, "faults": asked, "net": "proxy" });
         drawn(fields).map(|(plan, _)| plan.faults.kinds.to_string())
     };
@@ -204,7 +204,7 @@ fn a_cluster_gets_the_faults_that_it_can_have() {
     assert_eq!(usual(3), "kill,pause,partition,held-links,crash-at");
     assert_eq!(usual(1), "kill,pause,crash-at");
     assert!(faults(1, Some("kill,partition")).is_err());
-    // What comes after these depends on the machine.
+    // The kinds after these depend on the host.
     for (nodes, all) in [
         (
             5,
@@ -216,7 +216,7 @@ fn a_cluster_gets_the_faults_that_it_can_have() {
         assert!(had.starts_with(all), "{nodes} nodes: {had}");
         assert_eq!(had.contains("partition"), nodes > 1);
     }
-    // A short time has not room for all: then some are left out.
+    // A short time has no room for all kinds, so some are left out.
     let lacks_some = |seed: u64| {
         let fields = json!({ "system": "raft", "faults": "all", "time": "1s", "seed": seed, "net": "proxy" });
         let (plan, schedule) = drawn(fields).unwrap();

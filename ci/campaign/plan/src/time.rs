@@ -13,16 +13,18 @@ use super::system::SystemPlan;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LoadTime {
     pub length: Time,
-    /// Whether the user set no time, so that the load may last longer.
+    /// True if the user set no time, so that the load may last longer.
     pub can_grow: bool,
-    /// The length below which a later change of the plan does not go.
+    /// The minimum length, which later changes to the plan must respect.
     pub least: Duration,
-    /// The length beyond which only a crash and a failover are tried, because a soak has other plans.
+    /// The length beyond which only a crash and a failover are tried, because a soak needs the time
+    /// for other runs.
     pub most: Duration,
 }
 
 impl LoadTime {
-    /// The rounds of scripts decide the length. However quick they are, clients need a second to meet.
+    /// The time of a run whose length is decided by the rounds of its scripts. However quick they
+    /// are, the clients need a second for their operations to meet.
     pub const FOR_ROUNDS: LoadTime = LoadTime {
         length: Time(Duration::from_secs(1)),
         can_grow: true,
@@ -30,7 +32,7 @@ impl LoadTime {
         most: Duration::MAX,
     };
 
-    /// The time that the user or the workload asks for.
+    /// Returns the time that the user or the workload asks for.
     pub fn requested(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<LoadTime> {
         match options.time {
             Some(length) => require_positive("--time", length).map(|()| LoadTime::fixed(length)),
@@ -39,7 +41,8 @@ impl LoadTime {
         }
     }
 
-    /// The time that the user has set, or else what is left of it for one of several runs.
+    /// Returns the time that the user has set, or else `most`, the time left for one of several
+    /// runs.
     pub fn limit(self) -> Duration {
         if self.can_grow {
             self.most

@@ -14,11 +14,12 @@ use tribunal_terminal::output::joined;
 pub struct List<T>(pub Vec<T>);
 
 impl<T> List<T> {
+    /// Returns the items of an optional list, or an empty slice.
     pub fn items(list: &Option<List<T>>) -> &[T] {
         list.as_ref().map_or(&[], |list| &list.0)
     }
 
-    /// Removes items from a list, and the list if nothing is left.
+    /// Removes the matching items from a list. Sets the list to `None` if no item is left.
     pub fn remove(list: &mut Option<List<T>>, mut is_removed: impl FnMut(&T) -> bool) {
         list.take_if(|List(items)| {
             items.retain(|item| !is_removed(item));
@@ -115,7 +116,7 @@ impl SettingArg {
         SettingArg(name.to_owned(), value.to_owned())
     }
 
-    /// The last value of each name wins.
+    /// Collects the choices as pairs of name and value. In a map, the last value of each name wins.
     pub fn settings<T: FromIterator<(String, String)>>(choices: &[SettingArg]) -> T {
         let pairs = choices.iter().cloned();
         pairs.map(|SettingArg(name, value)| (name, value)).collect()

@@ -1,5 +1,5 @@
-//! Large values, pressure and maintenance. A run has each of them if it can, unless the user says
-//! otherwise.
+//! Decides whether a run has large values, pressure (a burst of contention) and maintenance
+//! commands. A run has each of them if it can, unless the user says otherwise.
 
 use std::time::Duration;
 
@@ -9,20 +9,21 @@ use tribunal_workload::{Sizes, WorkloadInfo};
 
 use super::UserOptions;
 
-/// A shorter load is a quick trial, and gets no pressure.
+/// The shortest load that gets a burst of contention by default. A shorter load is a quick trial.
 const PRESSURE_FROM: Duration = Duration::from_secs(10);
 
-/// The pressure lasts for this part of the load's time.
+/// By default, the burst lasts for the load's time divided by this number.
 const PRESSURE_DIVISOR: u32 = 10;
 const PRESSURE_MAX: Duration = Duration::from_secs(5);
 
 const CLIENTS_UNDER_PRESSURE: u16 = 48;
 
-/// With more clients on one key, the search for an order of their operations can take very long.
+/// The most clients per key during the burst. With more, the search for an order of their
+/// operations can take very long.
 const CLIENTS_PER_KEY_MAX: u16 = 8;
 
-/// The steps of a model are far slower. With 8 clients for each key, the queue in `docs/examples`
-/// took ten times as long to check.
+/// The most clients per key for a user's own model, whose steps are far slower. With 8 clients for
+/// each key, the queue in `docs/examples` took ten times as long to check.
 const OWN_CLIENTS_PER_KEY_MAX: u16 = 4;
 
 pub fn choose_sizes(
@@ -31,7 +32,7 @@ pub fn choose_sizes(
     workload: &WorkloadInfo,
 ) -> anyhow::Result<Sizes> {
     match (asked, why_only_small(info, workload)) {
-        // Others may use a cluster that runs elsewhere, and it keeps the data.
+        // A remote cluster may have other users, and it keeps the data.
         (None, None) if info.is_remote() => Ok(Sizes::Small),
         (_, None) => Ok(asked.unwrap_or(Sizes::Mixed)),
         (None | Some(Sizes::Small), Some(_)) => Ok(Sizes::Small),
@@ -39,7 +40,7 @@ pub fn choose_sizes(
     }
 }
 
-/// The reason why all values must be small, if they must.
+/// Returns the reason why all values must be small, if they must.
 fn why_only_small(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
     let name = &info.name;
     match info.manifest() {
@@ -57,7 +58,8 @@ fn why_only_small(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> 
     }
 }
 
-/// The length of the pressure before a load of this `time`.
+/// Returns the length of the burst of contention before a load that lasts `time`. Zero means no
+/// burst.
 pub fn choose_pressure(
     options: &UserOptions,
     info: &SystemInfo,
@@ -89,7 +91,7 @@ fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
     }
 }
 
-/// The number of clients that race for this many keys.
+/// Returns the number of clients that race for this many keys during the burst.
 pub fn clients_under_pressure(keys: u16, workload: &WorkloadInfo) -> u16 {
     let per_key = if workload.has_own_operations() {
         OWN_CLIENTS_PER_KEY_MAX
@@ -99,7 +101,7 @@ pub fn clients_under_pressure(keys: u16, workload: &WorkloadInfo) -> u16 {
     CLIENTS_UNDER_PRESSURE.min(keys.saturating_mul(per_key))
 }
 
-/// Whether a run may have more clients and operations than the user has asked for.
+/// Returns whether a run may have more clients and operations than the user has asked for.
 pub fn can_raise_load(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
     workload.can_have_many_clients() && !has_fixed_load(info)
 }
@@ -121,7 +123,7 @@ pub fn choose_maintenance(
 
     let has_own_steps = !options.scenario.is_empty() && !options.is_first_version();
 
-    // The user's tests and steps may not expect them: a compaction takes old revisions away.
+    // The user's tests and steps may not expect maintenance: a compaction removes old revisions.
     let is_usual = has_commands && !workload.has_only_tests() && !has_own_steps;
     Ok(options.maintenance.unwrap_or(is_usual))
 }

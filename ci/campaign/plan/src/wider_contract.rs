@@ -1,4 +1,5 @@
-//! The key `contract` of a campaign file: further promises to which its run holds every service.
+//! The key `contract` of a campaign file: promises that its run adds to the contract of every
+//! service.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,8 @@ impl WiderContract {
     pub fn apply_to(&self, contract: &mut Contract) {
         for (name, limit) in &self.stands {
             for kind in faults_named(name).unwrap_or_default() {
-                // A kind that is listed itself outranks its package.
+                // A name can mean a package of several kinds. A kind's own entry overrides that of
+                // its package.
                 let limit = self.stands.get(kind.name()).unwrap_or(limit);
                 contract.set_limit(kind.name(), *limit);
             }
@@ -45,7 +47,7 @@ impl WiderContract {
         contract.loses_disks = self.loses_disks.unwrap_or(contract.loses_disks);
     }
 
-    /// Its lines in a campaign file.
+    /// Returns the lines that state this contract in a campaign file.
     pub fn lines(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for (name, limit) in &self.stands {

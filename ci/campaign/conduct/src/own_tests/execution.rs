@@ -32,7 +32,7 @@ use tribunal_terminal::units::HumanTime;
 const LINES_SHOWN: usize = 20;
 const LINE_LENGTH_MAX: usize = 400;
 
-/// How many outputs of each outcome stay in the folder of the run.
+/// The number of outputs of each outcome that stay in the folder of the run.
 const OUTPUTS_KEPT: u64 = 10;
 
 /// The folder in which the commands of a template run.
@@ -86,7 +86,7 @@ impl Executor {
         self.executions.lock().clone()
     }
 
-    /// The executions that began at this time of the run or later, with their beginnings.
+    /// Returns the start and the end of each execution that began at this time of the run or later.
     pub fn ends_since(&self, time: Duration) -> Vec<(Duration, TestEnd)> {
         let executions = self.executions.lock();
         let recent = executions.iter().rev().take_while(|it| it.ended >= time);
@@ -96,19 +96,20 @@ impl Executor {
             .collect()
     }
 
-    /// An ordinary suite that fails after this time has not recovered.
+    /// Excuses the failures of an ordinary suite until this time. A suite that fails later has not
+    /// recovered.
     pub fn excuse_failures_until(&self, deadline: Instant) {
         *self.recovery_deadline.lock() = Some(deadline);
     }
 
-    /// Whether an execution of the load did not end by itself.
+    /// Returns whether an execution of the load did not end by itself.
     pub fn was_any_killed(&self) -> bool {
         let executions = self.executions.lock();
         let mut of_load = executions.iter().filter(|it| it.stage == TestStage::Load);
         of_load.any(|it| !it.end.is_by_itself())
     }
 
-    /// Whether an execution of this command has run into its time limit.
+    /// Returns whether an execution of this command has run into its time limit.
     pub fn has_timed_out(&self, test: &TestCommand) -> bool {
         let executions = self.executions.lock();
         executions
@@ -116,7 +117,8 @@ impl Executor {
             .any(|it| it.name == test.name && it.end == TestEnd::TimedOut)
     }
 
-    /// Whether the arguments or the environment of a command contain this text, at the first node.
+    /// Returns whether the arguments or the environment of any command contain this text, as filled
+    /// in for the first node.
     pub fn is_text_given(&self, text: &str) -> bool {
         let plan = self.run.plans[0].seen_by_clients(&self.run.plans);
         let context = self.manifest.context(&plan);
@@ -130,7 +132,7 @@ impl Executor {
         self.execute_for(test, index, self.plan.timeout).await
     }
 
-    /// The same with another time limit.
+    /// Like `execute`, with another time limit.
     pub async fn execute_for(
         &self,
         test: &TestCommand,
@@ -250,7 +252,8 @@ impl Executor {
     async fn await_stop(&self, role: TestRole, limit: Duration) {
         let (mut for_kill, mut for_heal) = (self.stage.subscribe(), self.stage.subscribe());
         let time_limit = async {
-            // The only driver is meant to last for the whole load.
+            // A singleton driver is meant to last for the whole load, so its limit starts after the
+            // heal.
             if role == TestRole::SingletonDriver {
                 let _ = for_heal.wait_for(|stage| *stage > TestStage::Heal).await;
             }
@@ -357,7 +360,8 @@ fn read_output(command: &NodeCommand) -> TestOutput {
     }
 }
 
-/// In a history, a failed test is `fail`, and one without a result is `info`.
+/// Converts an execution to a completion in the history. A failed test is `fail`, and one without a
+/// result is `info`.
 fn completion_of(execution: &Execution) -> Completion {
     match execution.outcome() {
         TestOutcome::Passed => Completion::Ok(Value::Null),

@@ -1,5 +1,6 @@
-//! Tries the parallel drivers in images. Antithesis starts them side by side, and sets them no time
-//! limit. So one may wait for another, as a player does for its opponent, or may run for hours.
+//! Tries the parallel drivers of images together, before the load. Antithesis starts them side by
+//! side, and sets them no time limit. So one may wait for another, as a player does for its
+//! opponent, or may run for hours.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,15 +14,16 @@ use tribunal_terminal::units::plural;
 
 use super::OwnTests;
 
-/// How long the load waits for the first execution of each driver. It is longer than the time for
-/// which a failing one is repeated, so that a broken driver is still refused before any fault.
+/// The time that the load waits for the first execution of each driver. It is longer than the time
+/// for which a failing one is repeated, so that a broken driver is still refused before any fault.
 const TRIAL_TIME: Duration = Duration::from_secs(15);
 
 type Drivers = JoinSet<anyhow::Result<()>>;
 
 #[derive(Default)]
 pub struct JointTrial {
-    /// The executions that outlast the trial. A kill could leave data that their authors do not expect.
+    /// The executions that outlast the trial. They keep running, since a kill could leave data that
+    /// their authors do not expect.
     running: Mutex<Drivers>,
     has_long_drivers: AtomicBool,
 }
@@ -32,14 +34,14 @@ impl JointTrial {
         std::mem::take(&mut self.running.lock())
     }
 
-    /// Whether a driver has outlasted the trial. A later timeout then shows no hang.
+    /// Returns whether a driver has outlasted the trial. A later timeout then shows no hang.
     pub fn has_long_drivers(&self) -> bool {
         self.has_long_drivers.load(Ordering::Relaxed)
     }
 }
 
 impl OwnTests {
-    /// An error is the user's: a driver has failed without faults.
+    /// Starts those drivers at once. A driver that fails without faults causes a usage error.
     pub(super) async fn try_drivers_together(self: &Arc<Self>) -> anyhow::Result<()> {
         let mut drivers = Drivers::new();
         let commands = self.plan().commands.iter();

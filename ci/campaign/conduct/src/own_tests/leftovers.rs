@@ -1,4 +1,5 @@
-//! Finds out whether a suite trips over its own data, on a system that has had no fault.
+//! Finds out whether a test suite fails on data that its own earlier executions left, on a system
+//! that has had no fault.
 //!
 //! ```text
 //!   as many passes as in the run ── interrupt it ── it must pass ── interrupt it elsewhere ── …
@@ -14,16 +15,19 @@ use tribunal_terminal::units::HumanTime;
 
 use super::{OwnTests, RETRY_INTERVAL};
 
-/// A long suite is interrupted at least where the fault hit it, and at three more places. A short one
-/// mostly waits for its interpreter, and needs many more.
+/// The fewest and the most interruptions of a suite. A long suite is interrupted at least where the
+/// fault hit it, and at three more places. A short one mostly waits for its interpreter, and needs
+/// many more.
 const INTERRUPTIONS_MIN: u32 = 4;
 const INTERRUPTIONS_MAX: u32 = 100;
 
-/// The multiples of the golden ratio spread evenly, however many there are (Knuth, TAOCP 3, §6.4).
+/// The step between the places of interruptions, as a share of the suite's time. The multiples of
+/// the golden ratio spread evenly, however many there are (Knuth, TAOCP 3, §6.4).
 const OFFSET_STEP: f64 = 0.618_034;
 
 impl OwnTests {
-    /// `time` is for the interruptions beyond the first few.
+    /// Repeats and interrupts the suite, to see whether it then keeps failing. `time` is for the
+    /// interruptions beyond the first few.
     pub async fn try_leftovers(
         &self,
         course: SuiteCourse,
@@ -70,7 +74,8 @@ impl OwnTests {
         Ok(ControlOutcome::Healthy)
     }
 
-    /// Repeats the suite until it passes. It has as long as after a heal, since leftovers may expire.
+    /// Repeats the suite until it passes, and returns its failure if it never does. It gets as much
+    /// time as after a heal, since leftovers may expire.
     async fn find_lasting_failure(
         &self,
         suite: &TestCommand,

@@ -10,10 +10,11 @@ use tribunal_terminal::units::HumanTime;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The user learns what the run waits for after this time.
+/// The time after which the user is told what the run waits for.
 const WAIT_NOTICE: Duration = Duration::from_secs(2);
 
-/// An error is the user's: without the signal, Antithesis would not test the system either.
+/// Waits for the signal. Its absence is a usage error, since Antithesis would not test the system
+/// without it either.
 pub async fn wait(running: &mut RunningCluster) -> anyhow::Result<()> {
     let run = &running.live.run;
     let (began, limit) = (Instant::now(), run.system.patience().start);

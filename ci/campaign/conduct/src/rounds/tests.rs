@@ -1,4 +1,4 @@
-//! The loop on the paused clock, with the real player, clients and rule for recovery.
+//! Tests the loop of rounds on a paused clock, with the real player, clients and rule for recovery.
 
 mod fake_store;
 
@@ -19,7 +19,7 @@ use crate::testing::fake_run_of;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A restart has this time anyway.
+/// The limit for recovery. A restart has this much time anyway.
 const LIMIT_SECONDS: u32 = 15;
 
 /// The first key that the load leaves to others. It is written once, just before the first round.
@@ -29,10 +29,10 @@ const IDLE_KEY: i64 = 7;
 #[derive(Clone, Copy)]
 enum Source<'a> {
     Scenario,
-    /// The same with `--time`.
+    /// A scenario with `--time`.
     LimitedScenario,
     Script(&'a str),
-    /// Its kills are so many seconds further apart than the limit.
+    /// A schedule whose kills are this many seconds further apart than the limit.
     Schedule(u32),
 }
 

@@ -1,4 +1,4 @@
-//! What is concluded of answers that were written down.
+//! Tests the checker of failure detection on scripted responses.
 
 use serde_json::json;
 use tribunal_terminal::exit::Conclusion;
@@ -6,10 +6,10 @@ use tribunal_terminal::exit::Conclusion;
 use super::*;
 
 const MS: u64 = 1_000_000;
-/// What is promised, and so allowed 800 ms, with 1,600 ms to settle.
+/// The promised time to detect a failure. The checker then allows 800 ms, with 1,600 ms to settle.
 const WITHIN: Duration = Duration::from_millis(300);
 
-/// A fault of three nodes between two times, in milliseconds.
+/// Returns a fault in a cluster of three nodes, between two times in milliseconds.
 fn fault(id: u64, kind: &str, targets: &[&str], (from, to): (u64, u64)) -> FaultReport {
     let shape = (kind == "partition").then_some("halves");
     let report = json!({
@@ -21,7 +21,8 @@ fn fault(id: u64, kind: &str, targets: &[&str], (from, to): (u64, u64)) -> Fault
     serde_json::from_value(report).unwrap()
 }
 
-/// Three nodes that answer every 100 ms up to `until`: whom each suspects.
+/// Returns the responses of three nodes, every 100 ms up to `until`. `suspects` gives the nodes
+/// that each suspects at a time.
 fn answers(until: u64, suspects: impl Fn(u8, u64) -> Vec<u8>) -> Replies {
     let said = |node| {
         let times = (0..=until).step_by(100);
@@ -54,7 +55,8 @@ fn property(check: &Check) -> &str {
     witness["property"].as_str().expect("a name")
 }
 
-/// n3 is killed from 1 s to 4 s; those who notice do so after so long.
+/// Returns a run in which n3 is killed from 1 s to 4 s. `after` has the delay with which n1 and n2
+/// notice, if they do.
 fn killed(after: [Option<u64>; 2]) -> (Vec<FaultReport>, Replies) {
     let answers = answers(8_000, |node, at| {
         let noticed = after.get(usize::from(node) - 1).copied().flatten();

@@ -53,14 +53,15 @@ pub const PHASES: [Phase; 8] = [
 ];
 pub const PHASE_TIME: Duration = Duration::from_secs(20);
 
-/// The nodes take turns to get each kind of operation. The gap is too short for an outage.
+/// The time between two requests, too short for an outage. The nodes take turns to get each kind of
+/// operation.
 const REQUEST_INTERVAL_MS: usize = 50;
 
 /// An operation of the load.
 pub struct Request {
     pub f: &'static str,
     pub node: Node,
-    /// The second of the load in which it is sent and answered.
+    /// The second of the load in which the request is sent and answered.
     pub second: u64,
 }
 
@@ -69,7 +70,7 @@ pub struct RecordBuilder {
     pub record: RunRecord,
     pub live: Option<LiveResult>,
     pub folder: RunFolder,
-    /// The history is a write of 1, and then a read that returns this.
+    /// The value that the read returns. The history is a write of 1, and then that read.
     pub value_read: i64,
     /// The text of the operations that fail.
     pub error: String,
@@ -82,7 +83,7 @@ pub fn run() -> RecordBuilder {
     run_of("")
 }
 
-/// The same, with more lines in the system's manifest.
+/// Like `run`, with more lines in the system's manifest.
 pub fn run_of(manifest: &str) -> RecordBuilder {
     let out = tempfile::tempdir().unwrap();
     fs::write(
@@ -131,7 +132,7 @@ pub fn run_of(manifest: &str) -> RecordBuilder {
     }
 }
 
-/// A run whose manifest has a test, with one execution for each of these.
+/// A run whose manifest has a test, with one execution for each of `ends`.
 pub fn run_with_tests(ends: &[(TestStage, TestEnd)]) -> RecordBuilder {
     let execute = |&(stage, end): &(TestStage, TestEnd)| Execution {
         name: "test".to_owned(),
@@ -210,7 +211,7 @@ impl RecordBuilder {
         let [began, healed] = [seconds.start, seconds.end].map(Duration::from_secs);
         let mut report = testing::report(self.record.course.faults.len() as u64, kind);
         report.times.began_ns = began.as_nanos() as u64;
-        // The next second is no part of it.
+        // End the fault just before the next second begins.
         report.times.heal_began_ns = Some(healed.as_nanos() as u64 - 1);
         report.times.healed_ns = report.times.heal_began_ns;
 
@@ -229,7 +230,7 @@ impl RecordBuilder {
         self.course(|course| course.faults.push(report))
     }
 
-    /// Lets the harness stand still for half of a phase.
+    /// Stalls the harness for half of a phase.
     pub fn stalled_in(mut self, phase: Phase) -> Self {
         self.record.machine.samples.push(MachineSample {
             time: self.record.timeline.time_of(phase..=phase).unwrap(),

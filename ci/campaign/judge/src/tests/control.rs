@@ -1,4 +1,5 @@
-//! A control takes minutes, so it runs only if it can change the verdict.
+//! Tests when a control (a repetition without faults) is run. It takes minutes, so it runs only if
+//! it can change the verdict.
 
 use tribunal_record::control::{ControlOutcome, Experiment, find_faultless_hang};
 use tribunal_record::course::MissedReads;

@@ -1,4 +1,4 @@
-//! A missed deadline is excused only by a shortage in the phase that waited for it.
+//! Tests that an overloaded host excuses a missed deadline only in the phase that waited for it.
 
 use serde_json::Value;
 use tribunal_record::course::{Breakdown, Settlement, Symptom};
@@ -20,7 +20,7 @@ use super::verdict::{
 use crate::overload::note_wait_for_reads;
 use crate::rules::Case;
 
-/// The phases in which a stall turns this violation of a run into an unknown verdict.
+/// Returns the phases in which a stall turns this violation of a run into an unknown verdict.
 fn phases_excusing(violation: &Check, mut run: RecordBuilder) -> Vec<Phase> {
     let mut phases = Vec::new();
     for phase in PHASES {
@@ -36,7 +36,7 @@ fn phases_excusing(violation: &Check, mut run: RecordBuilder) -> Vec<Phase> {
     phases
 }
 
-/// The same for the violation that the judge finds.
+/// Like `phases_excusing`, for the violation that the judge finds.
 fn excusing_phases(build: impl Fn() -> RecordBuilder) -> Vec<Phase> {
     let checks = build().judge().checks;
     let violation = checks.iter().find(|check| check.verdict == Invalid);

@@ -1,11 +1,12 @@
-//! A silent caller is suspected only with evidence. The load ends at 40 s, and the run at 140 s.
+//! Tests that a service which stops calling another is suspected only with evidence. The load ends
+//! at 40 s, and the run at 140 s.
 
 use std::time::Duration;
 
 use super::builder::{RecordBuilder, run};
 use crate::silence::has_broken_off;
 
-/// A caller that has sent data at this interval, until this second.
+/// Returns whether a caller is suspected that has sent data at this interval, until this second.
 fn is_suspected(run: RecordBuilder, interval_ms: usize, until: u64) -> bool {
     let origin = run.record.timeline.origin;
     let times_ms = (0..=1000 * until).step_by(interval_ms);

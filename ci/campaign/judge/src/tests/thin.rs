@@ -1,4 +1,4 @@
-//! Runs that tested too little, and those that only look so.
+//! Tests the verdicts of runs that tested too little, and of those that only look so.
 
 use std::time::Duration;
 

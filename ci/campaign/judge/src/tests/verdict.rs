@@ -1,4 +1,4 @@
-//! Each checker has its say in the verdict.
+//! Tests how each checker affects the verdict.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! No verdict depends on the name of a test, or on the text of an error.
+//! Tests that no verdict depends on the name of a test, or on the text of an error.
 
 use std::time::Duration;
 
@@ -53,7 +53,8 @@ fn verdicts(run: RecordBuilder) -> Vec<(&'static str, Conclusion)> {
         .collect()
 }
 
-/// The last nodes refuse their final reads, each with its own error, which is in its log too.
+/// Returns a run whose last nodes refuse their final reads, each with its own error, which is in
+/// its log too.
 fn run_with_errors(failures: usize, errors: &[String]) -> RecordBuilder {
     let mut run = run().fault("kill", 2..4).failing(FAILURES[failures]);
     run.error.clone_from(&errors[0]);
@@ -69,7 +70,7 @@ fn run_with_errors(failures: usize, errors: &[String]) -> RecordBuilder {
     run
 }
 
-/// An ordinary suite passes once, and ends in this way after a kill.
+/// Returns a run in which an ordinary suite passes once, and ends in this way after a kill.
 fn run_of_suite(name: &str, line: &str, end: TestEnd) -> RecordBuilder {
     let mut run = run_with_tests(&[(TestStage::Load, TestEnd::Passed), (TestStage::Last, end)])
         .fault("kill", 2..4);

@@ -1,4 +1,5 @@
-//! Scenarios follow from shape and contract. `tests/schedules.rs` tries them on generated systems.
+//! Tests that scenarios follow from a system's shape and contract. `tests/schedules.rs` tries them
+//! on generated systems.
 
 use proptest::prelude::{Strategy, prop_assert_eq, proptest};
 use proptest::sample::subsequence;
@@ -41,7 +42,7 @@ fn plan_of(lines: &str, mut fields: Value) -> Plan {
     resolved(fields).unwrap()
 }
 
-/// The steps at a service that writes a log and now and then a snapshot.
+/// Returns the steps of an attempt at a service that writes a log, and now and then a snapshot.
 fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
     let call = |action, files: &str| FileCall {
         action,
@@ -67,12 +68,13 @@ fn steps_of(layout: &Layout, attempt: &Attempt, turn: usize) -> Vec<Step> {
     writer.write()
 }
 
-/// The faults of every script of a plan. Each is checked as if it were read from the run's file.
+/// Returns the faults of every script of a plan. Each is checked as if it were read from the run's
+/// file.
 pub fn dry_runs(plan: &Plan) -> Vec<Schedule> {
     let layout = plan.layout();
     let mut schedules = Vec::new();
     for PlannedAttempt { attempt, .. } in plan_pass(&layout, plan.seed, 0) {
-        // A lone store may spend its first turn waiting for a rare call.
+        // A store with a single node may spend its first turn waiting for a rare call.
         let first =
             usize::from(attempt.evidence == Some(Evidence::RareCall) && plan.system.nodes == 1);
         for turn in first..first + 2 {
@@ -293,7 +295,7 @@ fn recovery_only_needs_no_command_in_the_manifest() {
     assert!(tests.unwrap().unwrap().shows_recovery_only);
 }
 
-/// The error for a campaign file with these keys, whose steps begin in line 5.
+/// Returns the error for a campaign file with these keys, whose steps begin in line 5.
 fn refusal_of(keys: &str, steps: &[&str]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let manifest = format!("{HEAD}\n{NODE}contract.stands.kill = 'minority'");
@@ -347,7 +349,8 @@ fn a_limit_by_itself_counts_only_the_nodes_that_lose_their_memory() {
 const LED_NODE: &str = "node = { command = ['true'], ports = [7000], leader.tcp = 7000 }
     contract.serves-without = 'minority'";
 
-/// The steps of many rounds of each walk. They are checked as if they were read from the run's file.
+/// Returns the steps of many rounds of each walk. They are checked as if they were read from the
+/// run's file.
 fn walks_of(plan: &Plan) -> Vec<Vec<Step>> {
     let layout = plan.layout();
     let mut attempts = plan_pass(&layout, 1, 0);
@@ -371,7 +374,7 @@ fn text_of(steps: &[Step]) -> String {
     Vec::from_iter(steps.iter().map(Step::to_string)).join("; ")
 }
 
-/// For each wait of these rounds, the kinds of the faults that are in place.
+/// Returns, for each wait of these rounds, the kinds of the faults that are in place.
 fn faults_at_waits(rounds: &[Vec<Step>]) -> Vec<Vec<FaultKind>> {
     let mut all = Vec::new();
     for steps in rounds {
@@ -530,8 +533,8 @@ fn crash_and_failover_come_first_and_no_scenario_has_two_turns_before_each_has_o
     }
 }
 
-/// The faults of each scenario of a queue, with their targets. Services
-/// are called by their positions among `names`, and all but the first work in the background.
+/// Returns the faults of each scenario of a queue, with their targets. Services are identified by
+/// their positions among `names`, and all but the first work in the background.
 fn faults_of_queue(names: &[&str], has_edges: bool) -> Vec<String> {
     let queue = names[0];
     let mut manifest = HEAD.replace("'read', 'write'", "'submit', 'runs'");

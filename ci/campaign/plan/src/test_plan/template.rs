@@ -1,4 +1,5 @@
-//! A folder of commands whose names say when they run.
+//! Reads a test template: a folder of commands whose prefixes say when they run. Chooses the
+//! commands of one run from its seed.
 //!
 //! Source: antithesis.com/docs/test_templates, "Test commands". A timeline there is a run here.
 
@@ -29,18 +30,18 @@ const PREFIXES: [(&str, TestRole); 7] = [
     ("finally_", Finally),
 ];
 
-/// The prefix of files and folders that commands use.
+/// The prefix of files and folders that are not commands, but are used by commands.
 const HELPER: &str = "helper_";
 
-/// The number of later seeds among which a note looks for one that runs a command.
+/// The number of later seeds that are tried to find one that runs a left-out command.
 const SEEDS_TRIED: u64 = 1000;
 
 /// A file in a template.
 struct TemplateFile {
     name: String,
-    /// Its place on this machine.
+    /// The file's path on this host.
     path: PathBuf,
-    /// The node in whose container it runs, and its path there.
+    /// The node in whose container the file runs, and its path in that container.
     container: Option<(String, PathBuf)>,
 }
 
@@ -57,7 +58,8 @@ pub fn read(folder: &Path, seed: u64) -> Result<(Vec<TestCommand>, Vec<String>),
     choose_commands(folder, templates.collect(), seed)
 }
 
-/// Like [`read`], for the templates in the images of a system. Those with the same name are one.
+/// Like [`read`], for the templates in the images of a system. Templates with the same name are
+/// merged.
 pub fn read_images(
     info: &SystemInfo,
     seed: u64,
@@ -97,7 +99,8 @@ fn files_in(folder: &Path) -> Vec<TemplateFile> {
     paths.map(file).collect()
 }
 
-/// Each file once for each of these nodes. A link leads to a file of the image.
+/// Lists each file of a template in an image, once for each of `nodes`. Symbolic links are resolved
+/// within the image.
 fn files_in_image(image: &Image, template: &Path, nodes: &[String]) -> Vec<TemplateFile> {
     let mut files = Vec::new();
     for entry in entries(&image.file(template)).into_iter().flatten() {
@@ -112,7 +115,7 @@ fn files_in_image(image: &Image, template: &Path, nodes: &[String]) -> Vec<Templ
     files
 }
 
-/// Adds its node to the name of a file that several containers have.
+/// Appends `@` and the node to the name of each file that several containers have.
 fn tell_copies_apart(files: &mut [TemplateFile]) {
     let names: Vec<String> = files.iter().map(|file| file.name.clone()).collect();
     for file in files {
@@ -124,7 +127,8 @@ fn tell_copies_apart(files: &mut [TemplateFile]) {
     }
 }
 
-/// `templates` has the files of each folder within `folder`.
+/// Chooses a template and its commands for this seed. `templates` has the files of each folder
+/// within `folder`.
 fn choose_commands(
     folder: &Path,
     mut templates: BTreeMap<PathBuf, Vec<TemplateFile>>,
@@ -154,6 +158,7 @@ fn choose_commands(
 
     let (chosen, others) = choose(&commands, &mut rng);
     if !others.is_empty() {
+        // Replay the choice with another seed, to see whether that seed runs the command.
         let runs = |command: &TestCommand, seed: u64| {
             let (other_index, mut rng) = choose_template(seed, templates.len());
             let (chosen, _) = choose(&commands, &mut rng);
@@ -164,7 +169,7 @@ fn choose_commands(
     Ok((chosen, notes))
 }
 
-/// Returns the index of a seed's template, and the source of its other choices.
+/// Returns the index of a seed's template, and the generator for the seed's other choices.
 fn choose_template(seed: u64, count: usize) -> (usize, ChaCha8Rng) {
     let mut rng = stream(seed, "tests/template");
     (rng.random_range(0..count), rng)
@@ -195,12 +200,14 @@ fn describe_choice(
     }
 }
 
-/// Whether a command ends its run. It may destroy data, so nothing can follow it.
+/// Returns whether a command ends its run. Such a command may destroy data, so nothing can follow
+/// it.
 fn is_last(role: TestRole) -> bool {
     matches!(role, Eventually | Finally)
 }
 
-/// Returns the commands of a template, and the names of the other files that could be meant as one.
+/// Returns the commands of a template, and the names of other executable files that may have been
+/// meant as commands.
 fn commands_in(
     template: &Path,
     files: &[TemplateFile],
@@ -234,19 +241,21 @@ fn commands_in(
     Ok((commands, unknown))
 }
 
-/// A run has one `first_` command, either one singleton driver or all other drivers, and one last
-/// command. Returns its commands, and the others.
+/// Splits the commands into those that a run executes and the rest. A run has one `first_` command,
+/// either one singleton driver or all other drivers, and one last command.
 fn choose(all: &[TestCommand], rng: &mut ChaCha8Rng) -> (Vec<TestCommand>, Vec<TestCommand>) {
     let names = |role| {
         let of_role = all.iter().filter(move |it| it.role == role);
         of_role.map(|it| Some(it.name.clone()))
     };
     let mut draw = |choices: Vec<Option<String>>| {
+        // The range must not be empty. Without choices, `nth` returns `None`.
         let index = rng.random_range(0..choices.len().max(1));
         choices.into_iter().nth(index).flatten()
     };
 
     let first = draw(names(First).collect());
+    // If there are other drivers, running them is one more choice next to each singleton.
     let mut other_drivers = names(ParallelDriver).chain(names(SerialDriver));
     let no_singleton = other_drivers.next().map(|_| None);
     let singleton = draw(names(SingletonDriver).chain(no_singleton).collect());
@@ -270,6 +279,7 @@ fn command_of(file: &TemplateFile, role: TestRole) -> Result<TestCommand, String
         directory: None,
     };
 
+    // A file in a container is started through this program's own executable.
     if let Some((node, inside)) = &file.container {
         let words = container_command(&format!("{{container@{node}}}"))
             .into_iter()
@@ -292,7 +302,7 @@ fn role_of(name: &str) -> Option<TestRole> {
     found.map(|(_, role)| *role)
 }
 
-/// Sorted, so that a seed makes the same choices on every machine.
+/// Lists a folder in sorted order, so that a seed makes the same choices on every host.
 fn entries(folder: &Path) -> Result<Vec<PathBuf>, String> {
     let entries = fs::read_dir(folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     let mut paths: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
@@ -380,7 +390,7 @@ fn is_executable(file: &Path) -> bool {
     nix::unistd::access(file, nix::unistd::AccessFlags::X_OK).is_ok()
 }
 
-/// Windows has no such permission.
+/// Returns true, since Windows has no permission to execute.
 #[cfg(windows)]
 fn is_executable(_: &Path) -> bool {
     true

@@ -1,4 +1,5 @@
-//! Every schedule obeys its rules, whatever the system, its contract and the options are.
+//! Tests that every schedule obeys its rules, whatever the system, its contract and the options
+//! are.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +41,7 @@ const EXTENTS: &[&str] = &["none", "one", "minority", "all"];
 enum SystemShape {
     BuiltIn(&'static str, u8),
     Cluster(ServiceShape),
-    /// The first service has the clients.
+    /// A system of several services. The first service has the clients.
     Stack(Vec<ServiceShape>),
 }
 
@@ -72,7 +73,8 @@ fn systems() -> impl Strategy<Value = SystemShape> {
     ]
 }
 
-/// Most runs leave most options to their defaults.
+/// Generates a value in a quarter of the cases, since most runs leave most options to their
+/// defaults.
 fn rarely<S: Strategy>(values: S) -> impl Strategy<Value = Option<S::Value>> {
     prop::option::weighted(0.25, values)
 }
@@ -100,7 +102,8 @@ prop_compose! {
 }
 
 impl ServiceShape {
-    /// The lines of a manifest, with a prefix for the keys of the program and one for the others.
+    /// Returns the lines of a manifest, with one prefix for the keys of the program and one for the
+    /// others.
     fn to_toml(&self, program: &str, service: &str) -> String {
         let mut lines = vec![
             format!("{program}command = ['true']"),
@@ -137,7 +140,7 @@ fn write_manifest(folder: &Path, lines: &str) -> Value {
     let file = folder.join("system.toml");
     fs::write(&file, format!("{head}\n{lines}")).unwrap();
 
-    // A mistake in it would pass for a refusal of the options.
+    // Check the manifest here. A mistake in it would pass for a refusal of the options.
     tribunal_catalog::find(file.to_str().unwrap()).unwrap();
     json!(file)
 }

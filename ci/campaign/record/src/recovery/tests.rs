@@ -1,4 +1,5 @@
-//! Three nodes get a read, a write and a cas ten times a second, for two minutes. The limit is 30 s.
+//! Tests the rule for recovery. Three nodes get a read, a write and a cas ten times a second, for
+//! two minutes. The limit is 30 s.
 
 use std::ops::Range;
 
@@ -9,7 +10,7 @@ const REFUSED: Option<Response> = Some(Response::Refused("no"));
 const MISSING: Option<Response> = Some(Response::Missing("timed out"));
 const NOT_ASKED: Option<Response> = None;
 
-/// The response of a node to an operation in a second of the run.
+/// A fake system: the response of a node to an operation in a given second of the run.
 type System = fn(Node, &str, u64) -> Option<Response<'static>>;
 
 fn find_lapse(faults: &[Range<u64>], respond: System) -> Option<String> {
@@ -54,7 +55,7 @@ fn find_lapse_under(
     rule.lapse().map(Lapse::to_string)
 }
 
-/// The run has one fault, from 10 s to 12 s.
+/// Asserts the lapse of a run that has one fault, from 10 s to 12 s.
 #[track_caller]
 fn assert_lapse(expected: Option<&str>, respond: System) {
     let fault = 10..12;

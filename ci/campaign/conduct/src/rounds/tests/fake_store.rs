@@ -1,5 +1,5 @@
-//! Three nodes without processes. They can be killed, and the first restart brings out a flaw, which the
-//! second one cures.
+//! A fake store of three nodes without processes. They can be killed. The first restart brings out
+//! a flaw, and the second cures it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -46,7 +46,7 @@ struct StoreState {
     values: BTreeMap<Value, Value>,
     down: Option<Node>,
     restarts: Vec<(Node, Instant)>,
-    /// The store is its own checker.
+    /// The keys that are wrong, which the store reports as its own checker.
     wrong_keys: BTreeSet<Value>,
 }
 
@@ -119,7 +119,7 @@ impl LiveCheck for FakeStore {
     }
 }
 
-/// Takes only kills with a length.
+/// A stage for scripts that supports only kills with a length.
 pub struct FakeStage {
     pub store: Arc<FakeStore>,
     pub run: Arc<RunState>,
