@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// The properties whose names make a sentence after "Not".
+/// The names of properties that are adjectives, and so can follow "Not".
 const ADJECTIVES: [&str; 5] = [
     "sequential",
     "per-key-sequential",
@@ -85,7 +85,7 @@ pub enum Anomaly {
 }
 
 impl Anomaly {
-    /// Returns the anomaly that has this name in the witness of a checker.
+    /// Returns the anomaly that has this name in a checker's counterexample.
     pub fn named(name: &str) -> Option<Anomaly> {
         Some(match name {
             "missing-transfer" => Anomaly::StaleRead,
@@ -129,7 +129,7 @@ impl Anomaly {
         })
     }
 
-    /// Returns the words under which a summary counts it.
+    /// Returns the title under which a summary counts the anomaly.
     pub fn title(&self) -> String {
         let title = match self {
             Anomaly::StaleRead => "A stale read",
@@ -198,7 +198,8 @@ impl Anomaly {
         title.to_owned()
     }
 
-    /// Returns its name in Adya, "Weak Consistency", 1999, §3.2, if it has one of its own.
+    /// Returns the anomaly's name in Adya, "Weak Consistency", 1999, §3.2, if it has one of its
+    /// own.
     fn phenomenon(&self) -> Option<&'static str> {
         match self {
             Anomaly::DirtyWrite => Some("G0"),
@@ -210,7 +211,7 @@ impl Anomaly {
     }
 }
 
-/// The beginning of a sentence about it.
+/// Writes the beginning of a sentence about the anomaly.
 impl fmt::Display for Anomaly {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.title())?;

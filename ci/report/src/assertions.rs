@@ -16,16 +16,16 @@ pub struct AssertionReport {
     pub result: AssertionResult,
 }
 
-/// The most urgent one comes first.
+/// The result of an assertion. The most urgent result sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AssertionResult {
     Failed,
-    /// What it claims to happen has not happened.
+    /// The event that the assertion requires has not happened.
     #[serde(rename = "not met")]
     NotMet,
     Met,
-    /// What it forbids has not happened.
+    /// The event that the assertion forbids has not happened.
     Held,
 }
 
@@ -45,12 +45,12 @@ impl fmt::Display for AssertionResult {
 pub struct AssertionTotal {
     pub kind: AssertionKind,
     pub message: String,
-    /// The number of runs that met it, or in which it failed.
+    /// The number of runs in which the assertion was met or failed.
     pub runs: u64,
 }
 
 impl AssertionTotal {
-    /// `None` for an assertion that only forbids something.
+    /// Returns the total for a single run, or `None` for an assertion that only forbids something.
     pub fn of_run(report: &AssertionReport) -> Option<AssertionTotal> {
         report.kind.must_be_met().then(|| AssertionTotal {
             kind: report.kind,
@@ -59,7 +59,7 @@ impl AssertionTotal {
         })
     }
 
-    /// Adds it to a sorted list.
+    /// Adds this total to a sorted list of totals.
     pub fn add_to(self, totals: &mut Vec<AssertionTotal>) {
         let key = (self.kind, &self.message);
         match totals.binary_search_by(|it| (it.kind, &it.message).cmp(&key)) {

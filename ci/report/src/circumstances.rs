@@ -1,7 +1,8 @@
 //! The faults and the log lines around a violation, as data and for the terminal.
 //!
-//! A fault ranks higher the closer it came to the operations of the witness, or to the changes of the
-//! keys whose `@eventually` reads failed. Crashes and lost answers rank above faults that were only close.
+//! A fault ranks higher the closer it came to the operations of the counterexample, or to the
+//! changes of the keys whose `@eventually` reads failed. Crashes and lost responses rank above
+//! faults that were only close.
 
 use std::ops::Range;
 
@@ -14,26 +15,28 @@ use tribunal_terminal::units::{HumanTime, plural};
 use super::hosts::Hosts;
 use super::node_logs::LogTime;
 
-/// A longer name of a node would leave no room for its lines.
+/// The most characters of a node's name. A longer name would leave no room for its log lines.
 const NODE_WIDTH_MAX: usize = 24;
 
-/// All times are milliseconds since the history began.
+/// The faults and log lines around one violation. All times are milliseconds since the history
+/// began.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Circumstances {
-    /// From the first operation of the witness until the violation.
+    /// The span from the first operation of the counterexample until the violation.
     pub from_ms: LogTime,
     pub until_ms: LogTime,
-    /// Set if the wrong read waits for work in the background. The time begins with the changes of its key then.
+    /// Set if the wrong read waits for work in the background. The span then begins with the
+    /// changes of its key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangedKey>,
-    /// The times of the operations and of the likeliest fault, each from and until.
+    /// The *close times*: the start and end of each operation, and of the likeliest fault.
     pub close_times: Vec<[LogTime; 2]>,
-    /// The likeliest cause comes first.
+    /// The nearby faults, the likeliest cause first.
     pub faults: Vec<NearbyFault>,
-    /// The most telling kinds come first.
+    /// The kinds of log line, the most informative first.
     pub log_lines: Vec<RareLine>,
-    /// The nodes whose logs were too long to read all of them.
+    /// The nodes whose logs were too long to read in full.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub partial_logs: Vec<String>,
 }
@@ -51,18 +54,18 @@ pub struct ChangedKey {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct NearbyFault {
-    /// Its `id` among the faults of the run.
+    /// The fault's `id` among the faults of the run.
     pub id: Option<u64>,
     pub says: String,
     pub from_ms: LogTime,
-    /// `None` if it was never healed.
+    /// The time of the heal, or `None` if the fault was never healed.
     pub until_ms: Option<LogTime>,
-    /// The number of failing keys that changed during it, or just before.
+    /// The number of failing keys that changed during the fault, or just before.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failing_keys: Option<usize>,
 }
 
-/// A kind of log line, by the first line of this kind.
+/// A kind of log line, represented by its first line.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RareLine {
@@ -84,12 +87,12 @@ pub struct Room {
 }
 
 impl Room {
-    /// With the verdict, these fill half a screen.
+    /// The room for a single cluster. With the verdict, it fills half a screen.
     pub const FOR_NODES: Room = Room {
         faults: 2,
         log_lines: 3,
     };
-    /// Enough for a line of each service of a usual stack.
+    /// The room for several services, enough for a log line from each service of a usual system.
     pub const FOR_SERVICES: Room = Room {
         faults: 3,
         log_lines: 6,
@@ -106,7 +109,7 @@ impl Circumstances {
         times.map(|[from, until]| *from..*until).collect()
     }
 
-    /// A sentence that says which faults are listed.
+    /// Returns a sentence that says which faults are listed.
     pub fn fault_heading(&self) -> String {
         let faults = match self.faults.len() as u64 {
             0 => "no fault".to_owned(),
@@ -140,7 +143,7 @@ impl Circumstances {
         "no node logged anything then; the rarest other lines before the violation"
     }
 
-    /// Empty if there is nothing to show.
+    /// Returns the lines for the terminal, or none if there is nothing to show.
     pub fn lines(&self, hosts: &Hosts, room: Room, width: usize) -> Vec<String> {
         if self.faults.is_empty() && self.log_lines.is_empty() {
             return Vec::new();
@@ -171,7 +174,7 @@ impl Circumstances {
         text
     }
 
-    /// The most telling lines, in the order of time.
+    /// Returns the table of the most informative log lines, in the order of time.
     fn log_table(&self, hosts: &Hosts, count: usize, width: usize) -> Vec<String> {
         // Lines from other seconds would only distract from close ones.
         let has_close = self.log_lines.iter().any(|line| line.is_close);
@@ -203,7 +206,7 @@ impl Circumstances {
 }
 
 impl RareLine {
-    /// `app-1`, or `app-1 +2` if two other nodes wrote such lines too.
+    /// Names the nodes that wrote such lines: `app-1`, or `app-1 +2` if two other nodes did too.
     fn writers(&self, hosts: &Hosts) -> String {
         let first = hosts.label(self.nodes.first().map_or("", String::as_str));
         let first = cut_name(&first, NODE_WIDTH_MAX);

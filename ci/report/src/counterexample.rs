@@ -12,7 +12,7 @@ use super::failure::FailureKind;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Anomalies {
-    /// The worst kind comes first.
+    /// One example for each kind, the worst kind first.
     #[serde(rename = "anomalies", skip_serializing_if = "Vec::is_empty")]
     pub examples: Vec<Counterexample>,
     /// The strongest consistency model that is known to hold, if only stale reads fail.
@@ -23,10 +23,11 @@ pub struct Anomalies {
     pub undecided: Option<&'static str>,
     #[serde(skip)]
     pub has_tried_models: bool,
-    /// Whether the examples convince without the checker's own drawing, which is then only for `--verbose`.
+    /// True if the examples are convincing without the checker's own drawing, which is then shown
+    /// only with `--verbose`.
     #[serde(skip)]
     pub are_complete: bool,
-    /// Whether that drawing says all that the steps of the first example do.
+    /// True if the checker's drawing shows everything that the steps of the first example do.
     #[serde(skip)]
     pub are_steps_drawn: bool,
 }
@@ -47,7 +48,7 @@ impl Anomalies {
     pub fn has_only_stale_reads(&self) -> bool {
         use Anomaly::{StaleRead, StaleReadAtDeposedLeader, StaleReadAtFollower};
 
-        // The worst kind comes first, and these are the mildest.
+        // Stale reads are the mildest kinds, so it is enough to look at the worst example.
         let worst = self.examples.first().map(|it| &it.kind);
         self.are_complete
             && self.examples.iter().all(|it| it.keys.is_some())
@@ -59,8 +60,8 @@ impl Anomalies {
             )
     }
 
-    /// The text below the headline, which is the sentence of the first example. `drawing` is the checker's
-    /// own evidence.
+    /// Returns the text below the headline. The headline is the sentence of the first example, and
+    /// `drawing` is the checker's own evidence.
     pub fn show(&self, drawing: &str, detail: Detail, width: usize) -> String {
         let mut paragraphs = Vec::new();
         for (place, example) in self.examples.iter().enumerate() {

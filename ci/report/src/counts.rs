@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tribunal_adapter::Completion;
 
-/// The name of a fault's fact with its longest outage, in milliseconds.
+/// The name of the fact that holds a fault's longest outage, in milliseconds.
 pub const OUTAGE: &str = "longest_without_ok_ms";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,8 +27,9 @@ impl OpCounts {
     }
 }
 
-/// Words for a valid verdict, if fewer than one of ten operations took effect. Even a cluster of five in
-/// which only the leader serves has twice as many. `when` is empty, or has a space before it.
+/// Returns a remark for a valid verdict if fewer than one in ten operations took effect. Even a
+/// cluster of five in which only the leader serves has twice as many. `when` is empty, or begins
+/// with a space.
 pub fn describe_few_effects(ok: u64, all: u64, when: &str) -> Option<String> {
     if 10 * ok.max(1) >= all {
         return None;
@@ -44,7 +45,7 @@ pub struct ByOperation {
     pub f: String,
     #[serde(flatten)]
     pub counts: OpCounts,
-    /// Of the operations that took effect.
+    /// The latencies of the operations that took effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub latency_ms: Option<Latencies>,
 }
@@ -57,7 +58,7 @@ pub struct Latencies {
     pub max: f64,
 }
 
-/// Counts by the fault that was active.
+/// The counts of the operations during one kind of fault.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Availability {
     pub during: String,

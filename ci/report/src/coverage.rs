@@ -1,11 +1,11 @@
-//! What the runs of a soak have drawn, and how often.
+//! Counts the random choices of a soak's runs, such as workloads and faults, for its summary.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use tribunal_terminal::output::joined;
 
-/// An option that the runs of a soak draw.
+/// An option whose value the runs of a soak choose at random.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DrawnOption {
@@ -18,11 +18,11 @@ pub enum DrawnOption {
     OpsPerKey,
     /// A value from `[vary]`, as in `snapshot-count=1000`.
     Settings,
-    /// A command of `[maintenance]`. Every run draws them as it goes.
+    /// A command of `[maintenance]`. Every run chooses these as it goes.
     Maintenance,
 }
 
-/// A value of such an option.
+/// A value of a `DrawnOption`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Choice {
     pub option: DrawnOption,
@@ -90,7 +90,8 @@ impl Coverage {
             Some(known) => known.runs += runs,
             None => self.0.push(ChoiceCount { choice, runs }),
         }
-        // Numbers by their size, and words as they came.
+        // Sort numbers by their size. The sort is stable, so words keep the order in which they
+        // came.
         self.0
             .sort_by_key(|it| (it.choice.option, it.choice.value.parse::<u64>().ok()));
     }
@@ -101,13 +102,13 @@ impl Coverage {
         }
     }
 
-    /// The options of the choices that no run had, once for each choice.
+    /// Returns the option of each choice that no run had.
     pub fn untried(&self) -> Vec<DrawnOption> {
         let lacked = self.0.iter().filter(|it| it.runs == 0);
         lacked.map(|it| it.choice.option).collect()
     }
 
-    /// A line for each option, and one for the choices that no run had.
+    /// Returns a line for each option, and one for the choices that no run had.
     pub fn lines(&self) -> Vec<String> {
         let (had, lacked): (Vec<_>, Vec<_>) = self.0.iter().partition(|it| it.runs > 0);
         let by_option = had.chunk_by(|one, other| one.choice.option == other.choice.option);

@@ -1,8 +1,8 @@
 //! Describes what is wrong with a history, wherever it is reported: each kind of anomaly with one
 //! example, the worst first.
 //!
-//! A kind of anomaly is named only if the history proves it: a witness shows that no order exists,
-//! but not which operation is wrong.
+//! A kind of anomaly is named only if the history proves it: a counterexample shows that no order
+//! exists, but not which operation is wrong.
 //!
 //! | module | holds |
 //! |---|---|
@@ -57,21 +57,21 @@ use super::trail::Trail;
 use super::witness::WitnessFields;
 use super::wrong_answer;
 
-/// After so long without a write or a fault, a replica is no longer just behind. That is ten heartbeats
-/// of etcd.
+/// The time without a write or a fault after which a replica is no longer just behind. It is ten
+/// heartbeats of etcd.
 pub const CATCH_UP_TIME: Duration = Duration::from_secs(1);
 
 /// The beginning of a sentence if the anomaly is uncertain.
 const NO_ORDER: &str = "No order explains";
 
-/// All that is known about a history from outside it.
+/// The facts about a history that come from outside it.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     pub names: ClientNames<'a>,
-    /// The meaning of a read of nil, if it is not that of the header.
+    /// The meaning of a read of nil, if it differs from the one in the header.
     pub nil: Option<Nil>,
     pub roles: Roles<'a>,
-    /// Whether the last reads are final, whatever the times say.
+    /// True if the last reads are final, whatever the times say.
     pub ends_at_rest: bool,
     /// Set if the history is an excerpt.
     pub scope: Option<&'a Scope>,
@@ -95,13 +95,13 @@ pub struct Diagnosis {
     /// The worst anomaly.
     pub headline: Failure,
     pub anomalies: Anomalies,
-    /// The times that may have caused the worst anomaly.
+    /// The spans of time in which the worst anomaly may have been caused.
     pub trail: Option<Trail>,
-    /// The index of the invocation of its wrong operation, if one is to blame.
+    /// The index of the invocation of the worst anomaly's wrong operation, if one is to blame.
     pub wrong_operation: Option<u64>,
 }
 
-/// `None` unless the checker has refuted the history.
+/// Diagnoses a history. Returns `None` unless the checker has refuted it.
 pub fn diagnose(
     history: &History,
     judged: &CheckerReport,
@@ -122,6 +122,7 @@ pub fn diagnose(
 fn describe(scene: &Scene<'_>, proof: Proof<'_>, failing_keys: &[Value]) -> Diagnosis {
     let findings = classify_keys(scene, proof, failing_keys);
     let Some(mut diagnosis) = examples::of_findings(scene, &findings) else {
+        // No read of a register was classified, so build on the checker's own proof.
         let first = explain(scene, proof, &findings, failing_keys);
         let mut diagnosis = examples::of_proof(scene, proof, first, failing_keys);
         lists::add_to(&mut diagnosis, scene);
@@ -132,7 +133,7 @@ fn describe(scene: &Scene<'_>, proof: Proof<'_>, failing_keys: &[Value]) -> Diag
     diagnosis
 }
 
-/// The sentence about one witness.
+/// Returns the sentence about one counterexample.
 pub fn explain_proof(
     history: &History,
     proof: Proof<'_>,
@@ -150,6 +151,7 @@ pub fn explain_proof(
     explain(&scene, proof, &findings, failing_keys)
 }
 
+/// Classifies the wrong reads of the failing keys. Only registers have such findings.
 fn classify_keys<'a>(
     scene: &'a Scene<'_>,
     proof: Proof<'_>,
@@ -191,6 +193,7 @@ fn explain(
     let certain = match witness.spec.model() {
         Some(_) => wrong_answer::explain(scene.history, witness, failing_keys),
         None if witness.spec.name() == etcd_robustness::WORKLOAD => objects::explain_etcd(witness),
+        // An excerpt that has only a part of the key's operations proves no particular anomaly.
         None if scene.scope.is_some_and(Scope::is_key_cut) => None,
         None => objects::explain_order(scene, witness),
     };

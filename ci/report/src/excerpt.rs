@@ -1,9 +1,9 @@
-//! The part of a long history that explains its violation. As events, all of it would take several times
-//! the memory and the time of the check.
+//! Extracts the part of a long history that explains its violation. Unpacking the whole history
+//! into events would take several times the memory and the time of the check.
 //!
-//! An excerpt has the faults, the operations that a diagnosis examines, and some *background*: the last
-//! operations of each node, and the writes whose values were read. What explains the background itself may be
-//! missing, so it is never accused.
+//! An excerpt has the faults, the operations that a diagnosis examines, and some *background*: the
+//! last operations of each node, and the writes whose values were read. The operations that explain
+//! the background may be missing, so it is never reported as wrong.
 
 mod lists;
 mod registers;
@@ -20,7 +20,7 @@ pub use self::registers::of_registers;
 
 pub struct Excerpt<'a> {
     pub history: Cow<'a, History>,
-    /// `None` if nothing is left out.
+    /// The part of the history that may be examined. `None` if nothing is left out.
     pub scope: Option<Scope>,
 }
 
@@ -33,21 +33,21 @@ impl Excerpt<'_> {
     }
 }
 
-/// What a diagnosis may examine.
+/// The part of an excerpt that a diagnosis may examine.
 #[derive(Default)]
 pub struct Scope {
     pub(crate) keys: BTreeSet<Value>,
     /// The number of failing or suspect keys for which there was no room.
     pub(crate) other_keys: usize,
-    /// The invocations of the background on the key of the witness.
+    /// The invocations of the background on the key of the counterexample.
     pub(crate) background: BTreeSet<u64>,
-    /// The numbers of missing operations on that key, before its violation and after it.
+    /// The numbers of operations on that key that were left out, before its violation and after it.
     pub missing_before: usize,
     pub missing_after: usize,
 }
 
 impl Scope {
-    /// All operations on these keys. `other_keys` more are known to fail.
+    /// Returns a scope with all operations on these keys. `other_keys` more keys are known to fail.
     pub fn of_keys(keys: &[Value], other_keys: usize) -> Scope {
         Scope {
             keys: keys.iter().cloned().collect(),
@@ -60,7 +60,7 @@ impl Scope {
         self.missing_before + self.missing_after > 0
     }
 
-    /// Tells a reader that the history may have more kinds of anomaly, and on more keys.
+    /// Returns a remark that the history may have more kinds of anomaly, and on more keys.
     pub(crate) fn remark(&self) -> Option<String> {
         let mut parts = Vec::new();
         if self.other_keys > 0 {

@@ -18,11 +18,11 @@ pub struct Failure {
     pub text: String,
 }
 
-/// The time in which a run waited in vain. Every violation states it, because one that rests on a
-/// deadline proves nothing if the machine withheld that time.
+/// The time in which a run waited in vain. Every violation states it, because a violation that
+/// rests on a deadline proves nothing if the host withheld that time.
 #[derive(Clone, Debug, Default)]
 pub enum Waited {
-    /// More time would have changed nothing, as with a wrong answer.
+    /// More time would have changed nothing, as with a wrong response.
     #[default]
     Never,
     During(Phase),

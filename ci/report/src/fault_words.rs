@@ -7,24 +7,26 @@ use tribunal_histories::faults::FaultSpan;
 use tribunal_nemesis::report::{MOMENT, ROLLING};
 use tribunal_nemesis::{Cut, FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
 
-/// The fact with the links between nodes on which a fault on an edge had an effect.
+/// The name of the fact that lists the links between nodes on which a fault on an edge had an
+/// effect.
 const LINKS: &str = "links";
 
-/// A fault gets one line of a counterexample. Its evidence lists more.
+/// The most losses that a fault names. It gets one line of a counterexample, and its evidence lists
+/// more.
 const LOSSES_NAMED: usize = 2;
 
-/// The parts of a fault that its words need.
+/// The parts of a fault that its description needs.
 #[derive(Clone)]
 pub struct FaultOutline {
     name: String,
     shape: Option<Shape>,
     /// Nodes, or edges such as `app-1->db`.
     targets: Vec<String>,
-    /// Such as `at its first write to wal/*`.
+    /// The trigger point, such as `at its first write to wal/*`.
     moment: Option<String>,
-    /// Whether each target was back before the next one was hit.
+    /// True if each target was back before the next one was hit.
     is_rolling: bool,
-    /// Whether a partition has closed the connections, and not only held their data.
+    /// True if a partition closed the connections, and did not only hold their data.
     resets: bool,
     /// The unsynced data that a power loss has taken from the first target that had any.
     losses: Vec<String>,
@@ -53,7 +55,7 @@ impl FaultOutline {
         let shape = fault.first.field("shape");
         let words = fault.words.iter().skip(usize::from(shape.is_some()));
         let mut targets: Vec<String> = words.map(|word| word.to_text()).collect();
-        // The faults of other tools have values of any form.
+        // Other tools' faults have values of any form, so keep only the names of nodes.
         if fault.first.fault.is_none() {
             targets.retain(|word| parse_node(word).is_some());
         }
@@ -82,13 +84,13 @@ impl FaultOutline {
         self.targets.iter().any(|target| ends_of(target).is_some())
     }
 
-    /// The nodes that it hit. Of an edge, that is the caller.
+    /// Returns the nodes that the fault hit. For an edge, that is the caller.
     pub fn nodes_and_callers(&self) -> impl Iterator<Item = &str> {
         let targets = self.targets.iter();
         targets.map(|target| ends_of(target).map_or(target.as_str(), |(caller, _)| caller))
     }
 
-    /// A clause that begins with a name, or with `the`.
+    /// Describes the fault in a clause that begins with a name, or with `the`.
     pub fn describe(&self) -> String {
         let mut effect = self.describe_effect();
         if self.is_rolling {
@@ -100,7 +102,7 @@ impl FaultOutline {
         }
     }
 
-    /// The same, with the connections or the data that it has destroyed.
+    /// Like `describe`, with the connections or the data that the fault has destroyed.
     pub fn describe_with_losses(&self) -> String {
         let mut words = self.describe();
         if self.resets {
@@ -136,7 +138,7 @@ impl FaultOutline {
         }
     }
 
-    /// Whether the targets of a partition are one of its two sides.
+    /// Returns whether the targets of a partition are one of its two sides.
     fn has_one_side(&self) -> bool {
         let has_no_sides =
             |shape| matches!(shape, Shape::Bridge | Shape::MajoritiesRing | Shape::Links);
@@ -192,7 +194,7 @@ fn links_in(fact: Option<&Value>) -> Option<Vec<String>> {
     }
 }
 
-/// The words that follow `n1 was`.
+/// Returns the words that follow `n1 was` for a kind of fault.
 fn state_under(kind: FaultKind) -> Option<&'static str> {
     Some(match kind {
         FaultKind::Partition => "cut off from the other nodes",
@@ -215,7 +217,7 @@ fn was_or_were(names: &[String]) -> &'static str {
     if names.len() == 1 { "was" } else { "were" }
 }
 
-/// `n1, n2 and n3`.
+/// Joins names: `n1, n2 and n3`.
 fn list(names: &[String]) -> String {
     match names {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),

@@ -20,10 +20,10 @@ pub const CONTROL: &str = "control";
 /// The report of `crashes`, which writes no other verdict.
 pub const CRASHES: &str = "crashes.json";
 
-/// The page of the whole run.
+/// The HTML report of the whole run.
 pub const REPORT: &str = "report.html";
 
-/// The page of a refuted history.
+/// The HTML drawing of a refuted history.
 pub const PAGE: &str = "linearizability.html";
 
 /// The messages between the nodes, if the harness carried them one by one.
@@ -40,10 +40,12 @@ pub const PATH: &str = "path.json";
 pub const OWN_WORKLOAD: &str = "workload";
 pub const OWN_COMMANDS: &str = "workload.json";
 
-/// Leaves room for an ending within the limits of file systems.
+/// The longest name of a file, without its ending. It leaves room for one within the limits of file
+/// systems.
 const NAME_LETTERS_MAX: usize = 100;
 
-/// The start of a file name for a system or a command, which may have any letters.
+/// Returns the start of a file name for a system or a command, whose own name may have any
+/// characters.
 pub fn name_for(text: &str) -> String {
     let plain = |letter: char| {
         if letter.is_alphanumeric() {

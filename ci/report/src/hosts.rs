@@ -1,5 +1,5 @@
-//! The names from `[cluster] hosts`, which people see next to those of the nodes: `n1 (db1)`. JSON has
-//! only `n1`, and this table.
+//! The names from `[cluster] hosts`, which reports show next to those of the nodes: `n1 (db1)`.
+//! JSON has only `n1`, and this table.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +15,7 @@ impl Hosts {
         self.0.is_empty()
     }
 
-    /// `n1 (db1)`, or only the name of a node without a host.
+    /// Returns `n1 (db1)`, or only the name for a node without a host.
     pub fn label(&self, node: &str) -> String {
         match self.0.get(node) {
             Some(host) => format!("{node} ({host})"),
@@ -39,6 +39,7 @@ impl Hosts {
                 labelled += part;
             }
 
+            // An odd number of marks in a word opens or closes a code span or a quotation.
             is_code ^= part.matches('`').count() % 2 == 1;
             is_quoted ^= !is_code && part.matches('"').count() % 2 == 1;
         }

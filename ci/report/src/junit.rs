@@ -1,21 +1,21 @@
-//! Results in JUnit's format, for CI services. It only needs three elements, so a
-//! library would not be worth its dependencies.
+//! Writes results in JUnit's format, for CI services. Only three elements are needed, so a library
+//! would not be worth its dependencies.
 
 use std::fmt::Write;
 use std::time::Duration;
 
 use tribunal_terminal::exit::Conclusion;
 
-/// One result.
+/// One result, which becomes a `testcase` element.
 #[derive(Default)]
 pub struct TestCase {
     pub name: String,
-    /// `None` if it was not run.
+    /// The verdict, or `None` if the test was not run.
     pub verdict: Option<Conclusion>,
     pub seconds: f64,
     pub message: String,
     pub details: String,
-    /// Said in any case.
+    /// The text for `system-out`, which is written whatever the verdict.
     pub output: String,
 }
 

@@ -1,4 +1,4 @@
-//! The results of commands as types. They are put into words last, and words are never read back.
+//! The results of commands as types. They are turned into text last, and text is never parsed back.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!

@@ -1,4 +1,7 @@
-//! What the soaks of one system have learnt about its moments, and the file that keeps it.
+//! The memory that the soaks of one system share, and the file that keeps it.
+//!
+//! It holds *moments* (kinds of file operation or log line at a node), the *leads* (load and
+//! faults) that brought them about, and the faults that were tried at them.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,33 +22,33 @@ const FORMAT: u32 = 1;
 
 pub const ENDING: &str = ".moments.json";
 
-/// These keep the file below a few megabytes, even if all lines of a log differ. A night of etcd
-/// needs a fraction of each.
+/// The limits that keep the file below a few megabytes, even if all lines of a log differ. A night
+/// of etcd needs a fraction of each.
 const MOMENTS_MAX: usize = 1_500;
 const SITUATIONS_MAX: usize = 100;
 const TARGETS_MAX: usize = 150;
 
-/// After this many misses in a row, a lead is no longer trusted to reach a moment.
+/// The number of misses in a row after which a lead is no longer trusted to reach a moment.
 const MISSES_MAX: u32 = 3;
 
-/// No soak writes greater times: thirty years in all, and an hour for a restart.
+/// The greatest times that a valid file has: thirty years in all, and an hour for a restart.
 const SECONDS_MAX: f64 = 1e9;
 const RESTART_MS_MAX: u64 = 3_600_000;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct MomentMemory {
     format: u32,
-    /// Includes the name of a wrong version.
+    /// The system's name, including that of a seeded bug.
     pub system: String,
-    /// The time of all its soaks so far.
+    /// The total time of all soaks so far.
     pub seconds: f64,
-    /// The kinds of fault that they could aim.
+    /// The kinds of fault that the soaks could target at moments.
     pub faults: BTreeSet<FaultKind>,
-    /// The number of series of longer and longer outages that they have begun.
+    /// The number of series of longer and longer outages that the soaks have begun.
     pub ladders: u64,
     /// The last restart that was measured, in milliseconds.
     pub restart_ms: u64,
-    /// Sorted by moment.
+    /// The records, sorted by moment.
     moments: Vec<MomentRecord>,
     pub situations: Vec<Situation>,
 }
@@ -54,9 +57,11 @@ pub struct MomentMemory {
 pub struct MomentRecord {
     #[serde(flatten)]
     pub moment: Moment,
-    /// How often it came. Events within a tenth of a second may count as one.
+    /// The number of times that the moment came. Events within a tenth of a second may count as
+    /// one.
     pub count: u64,
-    /// How often a fault, or the load of a run, led to it at a node. Repetitions of a lead do not count.
+    /// The number of times that a fault, or the load of a run, led to the moment at a node.
+    /// Repetitions of a lead do not count.
     pub occasions: u64,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tried: BTreeMap<FaultKind, Tries>,
@@ -66,7 +71,7 @@ pub struct MomentRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Tries {
     pub count: u64,
-    /// The time of all soaks before the first one.
+    /// The total time of all soaks before the first try.
     pub first_after_seconds: f64,
 }
 
@@ -81,15 +86,17 @@ pub struct Situation {
 pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
-    /// Whether no earlier situation had it. Otherwise it is a usual call in an unusual place.
+    /// True if no earlier situation had this moment. Otherwise it is a usual call in an unusual
+    /// place.
     pub is_own: bool,
-    /// The new call that it has followed. Only the calls after that one are meant, and they are as rare.
+    /// The new call that this moment has followed. Only occurrences after that call are targets,
+    /// and they count as equally rare.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
-    /// The faults that came at it in this situation.
+    /// The number of faults of each kind that came at the moment in this situation.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tried: BTreeMap<FaultKind, u64>,
-    /// How often in a row a fault has waited for it in vain.
+    /// The number of times in a row that a fault has waited for the moment in vain.
     pub misses: u32,
 }
 
@@ -106,7 +113,7 @@ impl MomentMemory {
         }
     }
 
-    /// `None` if there is no such file.
+    /// Reads the memory from a file. Returns `None` if there is no such file.
     pub fn read(file: &Path) -> anyhow::Result<Option<MomentMemory>> {
         let (shown, remedy) = (
             file.display(),
@@ -151,7 +158,7 @@ impl MomentMemory {
         Some(&self.moments[self.position_of(moment).ok()?])
     }
 
-    /// Creates the record if there is none.
+    /// Returns the record of a moment, which is created if there is none.
     pub fn record_mut(&mut self, moment: &Moment) -> &mut MomentRecord {
         let position = self.position_of(moment).unwrap_or_else(|position| {
             let record = MomentRecord {
@@ -170,8 +177,8 @@ impl MomentMemory {
         self.moments.binary_search_by(|it| it.moment.cmp(moment))
     }
 
-    /// Adds what another soak has learnt. Shards may have begun with the same file, so the greater of
-    /// two counts stands for their sum.
+    /// Adds what another soak has learnt. Shards may have begun with the same file, so counts are
+    /// merged by their maximum, and not added.
     pub fn join(&mut self, other: MomentMemory) {
         self.seconds = self.seconds.max(other.seconds);
         self.ladders = self.ladders.max(other.ladders);
@@ -190,7 +197,7 @@ impl MomentMemory {
         self.forget_excess();
     }
 
-    /// Creates the situation if there is none.
+    /// Returns the situation of a lead, which is created if there is none.
     pub fn situation_mut(&mut self, lead: &MomentLead) -> &mut Situation {
         let known = self.situations.iter().position(|it| it.lead == *lead);
         let position = known.unwrap_or_else(|| {
@@ -203,7 +210,8 @@ impl MomentMemory {
         &mut self.situations[position]
     }
 
-    /// Keeps the limits. Lines that came only once go first.
+    /// Drops the least useful moments, targets and situations beyond the limits. Lines that came
+    /// only once go first.
     pub fn forget_excess(&mut self) {
         let worth = |it: &MomentRecord| (!it.tried.is_empty(), it.can_be_aimed_at(), it.count);
         self.moments.sort_by_key(|it| Reverse(worth(it)));
@@ -225,6 +233,7 @@ impl MomentMemory {
             }
         }
 
+        // A situation is needed only as long as it has a moment of its own.
         situations.retain(|it| it.targets.iter().any(|target| target.is_own));
         if situations.len() > SITUATIONS_MAX {
             situations.sort_by_cached_key(|it| self.fewest_occasions_left(it));
@@ -233,7 +242,7 @@ impl MomentMemory {
         self.situations = situations;
     }
 
-    /// The occasions of the rarest moment that a situation is still needed for.
+    /// Returns the number of occasions of the rarest moment that a situation is still needed for.
     fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
         let is_left = |it: &&MomentTarget| {
             let is_exhausted = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
@@ -247,7 +256,8 @@ impl MomentMemory {
 }
 
 impl MomentRecord {
-    /// A line that came only once may be made of data, and never come again.
+    /// Returns whether a fault can wait for this moment. A line that came only once may be made of
+    /// data, and never come again.
     pub fn can_be_aimed_at(&self) -> bool {
         self.moment.is_on_file() || self.count > 1
     }

@@ -1,4 +1,5 @@
-//! Moments against faults: the pairs that were tried, those that are left, and whether more time helps.
+//! The summary of a soak's *moments* (kinds of file operation or log line): which pairs of moment
+//! and fault were tried, which are left, and whether more time would help.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -14,41 +15,42 @@ use super::circumstances::cut;
 use super::moment_memory::{MomentMemory, MomentRecord};
 use super::moments::{Moment, MomentLead};
 
-/// The parts into which the time of all soaks is divided.
+/// The number of equal periods into which the time of all soaks is divided.
 const PERIODS: usize = 16;
 
-/// The last quarter of the time says whether there is still progress.
+/// The number of last periods, a quarter of the time, that show whether there is still progress.
 const RECENT_PERIODS: usize = PERIODS / 4;
 
-/// With five kinds of fault, a row then fits a wide terminal.
+/// The most characters of a moment in the table. With five kinds of fault, a row then fits a wide
+/// terminal.
 const MOMENT_WIDTH_MAX: usize = 50;
 
 #[derive(Serialize)]
 pub struct MomentSummary {
     pub system: String,
-    /// What was learnt is kept here.
+    /// The file that keeps the soaks' memory.
     pub file: PathBuf,
     /// The time of all soaks that the file has learnt from.
     pub seconds: f64,
-    /// All kinds that were seen, including those that no fault can be aimed at.
+    /// The number of all moments that were seen, including those at which no fault can be targeted.
     pub seen: usize,
     pub faults: Vec<FaultKind>,
-    /// The pairs of moment and fault.
+    /// The number of pairs of moment and fault.
     pub pairs: usize,
     pub tried_pairs: usize,
-    /// The pairs that were first tried in each of some equal parts of the time.
+    /// For each period of the time, the number of pairs that were first tried in it.
     pub new_pairs: Vec<u64>,
-    /// The moments that faults can be aimed at. The rarest come first.
+    /// The moments at which faults can be targeted, the rarest first.
     pub rows: Vec<MomentRow>,
 }
 
 #[derive(Serialize)]
 pub struct MomentRow {
     pub moment: String,
-    /// What leads to it.
+    /// The lead of the moment, in words.
     pub after: String,
     pub count: u64,
-    /// How often each of the faults came at it.
+    /// For each kind of fault, the number of times that it came at the moment.
     pub tries: Vec<u64>,
 }
 
@@ -102,7 +104,7 @@ impl MomentSummary {
         lines
     }
 
-    /// Tells the user whether to go on.
+    /// Returns the words that tell the user whether to go on.
     fn outlook(&self) -> String {
         let untried = self.pairs - self.tried_pairs;
         let recent: u64 = self.new_pairs[PERIODS - RECENT_PERIODS..].iter().sum();
@@ -121,7 +123,8 @@ impl MomentSummary {
         format!("at the latest rate, the other {untried} need {needed}")
     }
 
-    /// The first row has the headings. An untried pair is a dash.
+    /// Returns the cells of the table. The first row has the headings, and an untried pair is a
+    /// dash.
     pub fn cells(&self, rows_max: usize) -> Vec<Vec<String>> {
         let mut headings = vec!["trigger point".to_owned(), "seen".to_owned()];
         headings.extend(self.faults.iter().map(FaultKind::to_string));
@@ -138,7 +141,7 @@ impl MomentSummary {
         all
     }
 
-    /// Empty if there is no moment to aim at.
+    /// Returns the table, or an empty string if there is no moment to target.
     pub fn table(&self, rows_max: usize) -> String {
         if self.rows.is_empty() {
             return String::new();
@@ -156,7 +159,7 @@ impl MomentSummary {
     }
 }
 
-/// The moments that some lead is known for: those on files first, and then the rarest.
+/// Returns the moments that have a known lead: those on files first, and then the rarest.
 fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
     let mut leads: BTreeMap<&Moment, &MomentLead> = BTreeMap::new();
     for situation in &memory.situations {

@@ -1,4 +1,5 @@
-//! Moments, which are kinds of event at a node, and the conditions that lead to them.
+//! *Moments*, which are kinds of event at a node, and their *leads*, the conditions that bring them
+//! about. A soak uses moments as trigger points for its faults.
 
 use std::fmt;
 use std::ops::Range;
@@ -8,19 +9,20 @@ use serde::{Deserialize, Serialize};
 use tribunal_nemesis::{FaultKind, FileAction, Node};
 use tribunal_terminal::units::Time;
 
-/// Random faults are seldom this long, and the last outage of a first exploration is longer.
+/// The shortest outage that counts as long. Random faults are seldom this long, and the last outage
+/// of a first exploration is longer.
 pub const LONG_OUTAGE_SECONDS: u16 = 10;
 
 /// A kind of call on a kind of file, or a kind of log line.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment {
-    /// Empty in a system with one kind of node.
+    /// The node's service. Empty in a system with one kind of node.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub service: String,
-    /// `None` for a log line.
+    /// The operation on a file, or `None` for a log line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<FileAction>,
-    /// The `file` of a fault that is aimed at it, or the `log` in its `after`.
+    /// The `file` of a fault that is targeted at the moment, or the `log` in its `after`.
     pub pattern: String,
 }
 
@@ -31,15 +33,15 @@ pub struct Aim {
     pub fault: FaultKind,
 }
 
-/// All that led to some moments at one node.
+/// The conditions that led to some moments at one node.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct MomentLead {
     pub node: String,
     pub load: LoadChoice,
-    /// Without one, the load alone led to them.
+    /// The outage that led to the moments. Without one, the load by itself did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// They came in the recovery from this fault.
+    /// The targeted fault in whose recovery the moments came.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<Aim>,
 }
@@ -54,21 +56,21 @@ pub struct LoadChoice {
     pub settings: Vec<String>,
 }
 
-/// One node is away.
+/// A time in which a fault keeps one node away.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Outage {
     pub node: String,
     pub fault: FaultKind,
     pub seconds: u16,
-    /// Whether the leader is disturbed several times before the node returns.
+    /// True if the leader is disturbed several times before the node returns.
     #[serde(default)]
     pub has_leader_changes: bool,
-    /// Whether the moments came before the node returned.
+    /// True if the moments came before the node returned.
     #[serde(default)]
     pub is_under_way: bool,
 }
 
-/// What the nodes did in a run. All times count from the beginning of its history.
+/// The file operations of the nodes in a run. All times count from the beginning of its history.
 #[derive(Clone, Debug, Default)]
 pub struct NodeActivity {
     /// The time in which faults can come, with their heal.
@@ -96,7 +98,8 @@ impl MomentLead {
         self.outage.is_none() && self.first.is_none()
     }
 
-    /// Whether its node comes back from an outage of at least these seconds, and gets no other fault.
+    /// Returns whether the lead's node comes back from an outage of at least this many seconds, and
+    /// gets no other fault.
     pub fn is_return_after(&self, seconds: u16) -> bool {
         let is_long_return =
             |it: &Outage| it.node == self.node && !it.is_under_way && it.seconds >= seconds;

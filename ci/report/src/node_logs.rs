@@ -1,6 +1,6 @@
 //! Reads the logs in the folder of a run, with a time for each line.
 //!
-//! The time comes from the index that the run has kept. A log without one, from another machine or an
+//! The time comes from the index that the run has kept. A log without one, from another host or an
 //! earlier version, has only the times that its lines state.
 
 use std::fs::{self, File};
@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use tribunal_adapter::log_index::{self, LogGrowth};
 use tribunal_adapter::log_times;
 
-/// The bytes that are read of the logs of one node, which take about a tenth of a second.
+/// The most bytes that are read of one node's logs. They take about a tenth of a second.
 const BYTES_MAX: u64 = 8 << 20;
 
-/// The bytes in which the first time of a log is looked for.
+/// The number of bytes at the start of a log in which its first time is looked for.
 const FIRST_BYTES: u64 = 1 << 14;
 
-/// Long enough for a line in JSON with a few fields.
+/// The most characters that are kept of a line, enough for JSON with a few fields.
 const LINE_LENGTH_MAX: usize = 1_000;
 
 /// The file with a node's standard output and standard error.
@@ -33,9 +33,9 @@ pub struct NodeFolder {
 
 #[derive(Default)]
 pub struct NodeLog {
-    /// Without blank ones, in the order of their times.
+    /// The lines that are not blank, in the order of their times.
     pub lines: Vec<LogLine>,
-    /// Whether the log was too long to read all of it.
+    /// True if the log was too long to read in full.
     pub is_partial: bool,
 }
 
@@ -58,7 +58,7 @@ pub fn node_folders(run: &Path) -> Vec<NodeFolder> {
         nodes.push(NodeFolder { name, path });
     }
 
-    // `n10` comes after `n9`.
+    // Sort by length before text, so that `n10` comes after `n9`.
     nodes.sort_by_cached_key(|node| {
         let stem = node.name.trim_end_matches(|it: char| it.is_ascii_digit());
         (stem.to_owned(), node.name.len(), node.name.clone())
@@ -67,13 +67,13 @@ pub fn node_folders(run: &Path) -> Vec<NodeFolder> {
 }
 
 impl NodeFolder {
-    /// Whether it is named after a service, and not numbered.
+    /// Returns whether the folder is named after a service, and not numbered.
     pub fn has_name(&self) -> bool {
         self.path.ends_with(&self.name)
     }
 
-    /// Reads its logs. Of a huge one, it reads the `wanted` times, the first of them most fully, or
-    /// else the end.
+    /// Reads the node's logs. Of a huge log, reads the `wanted` times, the first of them most
+    /// fully, or else the end.
     pub fn read_log(&self, began_unix_ms: u64, wanted: &[Range<LogTime>]) -> NodeLog {
         let mut index = log_index::read(&self.path);
         index.entry(OUTPUT.into()).or_default();
@@ -112,7 +112,8 @@ impl LogFile<'_> {
             let mut end = part.start;
             for line in self.read_part(part)?.split_inclusive(|byte| *byte == b'\n') {
                 end += line.len() as u64;
-                // Half of a common line would look like a rare one.
+                // Skip a line that the end of the part cuts off. Half of a common line would look
+                // like a rare one.
                 if end < length && !line.ends_with(b"\n") {
                     break;
                 }
@@ -139,7 +140,7 @@ impl LogFile<'_> {
         unix_ms.wrapping_sub(self.began_unix_ms) as LogTime
     }
 
-    /// The bytes to read, in order and without overlaps.
+    /// Returns the ranges of bytes to read, in order and without overlaps.
     fn choose_parts(&self, length: u64, wanted: &[Range<LogTime>], room: u64) -> Vec<Range<u64>> {
         if length <= room || wanted.is_empty() || !self.has_index() {
             return Vec::from_iter(Some(length.saturating_sub(room)..length));
@@ -151,7 +152,8 @@ impl LogFile<'_> {
             let [from, until] =
                 [time.start, time.end].map(|ms| self.began_unix_ms.saturating_add_signed(ms));
             let bytes = self.growth.bytes_during(from..until);
-            // Each time leaves room for the later ones.
+            // Each wanted time takes at most half of the remaining room, which leaves some for the
+            // later ones.
             let taken = bytes.end.saturating_sub(bytes.start).min(room / 2);
             room -= taken;
             parts.push(bytes.start..bytes.start + taken);
@@ -169,7 +171,8 @@ impl LogFile<'_> {
         Ok(bytes)
     }
 
-    /// A line without a time belongs to the one before it.
+    /// Gives each line the time that it states. A line without a time gets that of the line before
+    /// it.
     fn add_stated_times(&self, lines: &mut [LogLine]) -> io::Result<()> {
         let began = self.began_unix_ms as f64;
         let start = self.read_part(0..FIRST_BYTES.min(fs::metadata(&self.path)?.len()))?;
@@ -177,6 +180,7 @@ impl LogFile<'_> {
         let first = start
             .lines()
             .find_map(|it| log_times::parse_time(it, began));
+        // Infer the log's time zone from its first time, which is close to the start of the run.
         let zone = first.map_or(0.0, |first| log_times::utc_offset(first, began));
 
         let mut at_ms = None;

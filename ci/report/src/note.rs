@@ -1,4 +1,5 @@
-//! The words of a note, with the advice apart from the finding, so that no screen cuts it off.
+//! The text of a note, with the advice apart from the finding, so that no screen cuts the advice
+//! off.
 
 use std::fmt;
 
@@ -10,7 +11,7 @@ pub enum NoteText {
     /// A sentence that may contain advice anywhere. It is always shown in full.
     Whole(String),
     Parts {
-        /// A full terminal shows only its beginning.
+        /// The observation. A terminal that is full shows only its beginning.
         finding: String,
         /// The next step for the user, which is always shown in full.
         advice: Option<String>,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Shorter gaps between successful operations are no outages.
+/// The shortest gap between successful operations that counts as an outage.
 pub const OUTAGE_MIN: Duration = Duration::from_millis(100);
 
 /// Finds the outages in operations that are recorded in the order of their completion. All times
@@ -15,9 +15,9 @@ pub struct OutageLog {
     longest_without_ok: Duration,
     /// The beginning and the end of each outage that has ended.
     ended: Vec<(Duration, Duration)>,
-    /// When the last operation failed, if none took effect since.
+    /// The time of the last failure, if no operation took effect since.
     last_failure: Option<Duration>,
-    /// The long times between two successes, also if nobody is known to have asked in them.
+    /// The long gaps between two successes, even those in which no client is known to have asked.
     gaps: Vec<(Duration, Duration)>,
 }
 
@@ -56,8 +56,9 @@ impl OutageLog {
         self.asked_since = Some(self.asked_since.map_or(invoked, |since| since.min(invoked)));
     }
 
-    /// Records that an operation has been open until now. One that hangs at a deposed leader often ends
-    /// only after the outage that it has met. This changes only [`Self::longest`].
+    /// Records that an operation has been open until now. An operation that hangs at a deposed
+    /// leader often ends only after the outage that it has met. This changes only
+    /// [`Self::longest`].
     pub fn record_wait(&mut self, invoked: Duration) {
         let latest_first = self.gaps.iter().rev();
         for &(since, until) in latest_first.take_while(|(_, until)| invoked < *until) {
@@ -66,7 +67,8 @@ impl OutageLog {
         }
     }
 
-    /// Keeps a pause of the clients out of an outage that has not ended.
+    /// Ends an open outage at its last failure, so that a pause of the clients does not count
+    /// towards it.
     pub fn end_at_last_failure(&mut self) {
         if let Some(at) = self.last_failure {
             self.record_ok(at, at);
@@ -74,8 +76,8 @@ impl OutageLog {
         self.asked_since = None;
     }
 
-    /// The beginning of the outage that has not ended. Operations that are still open are not known
-    /// here, so without a later request it is the time of the last success.
+    /// Returns the beginning of the outage that has not ended. Operations that are still open are
+    /// not known here, so without a later request it is the time of the last success.
     pub fn open_since(&self) -> Option<Duration> {
         self.asked_since.max(self.last_ok)
     }
@@ -84,14 +86,14 @@ impl OutageLog {
         &self.ended
     }
 
-    /// The longest outage, including one that has not ended.
+    /// Returns the longest outage, including one that has not ended.
     pub fn longest(&self) -> Duration {
         let still = self.last_failure.zip(self.open_since());
         let still = still.map_or(Duration::ZERO, |(until, since)| until.saturating_sub(since));
         self.longest_without_ok.max(still)
     }
 
-    /// The whole length of the longest outage that overlaps this time.
+    /// Returns the whole length of the longest outage that overlaps this time.
     pub fn longest_during(&self, from: Duration, until: Duration) -> Duration {
         let met = |(since, at): &&(Duration, Duration)| *since <= until && from < *at;
         let met = self.ended.iter().filter(met);

@@ -12,17 +12,17 @@ use tribunal_adapter::readiness::START_MARKER;
 use super::circumstances::RareLine;
 use super::node_logs::{LogLine, LogTime, node_folders};
 
-/// The kinds of line that a report has.
+/// The most kinds of line in a report.
 const REPORTED_MAX: usize = 40;
 
-/// These bound the memory for logs whose lines all differ: the kinds that one node may add to the
+/// The limits on memory for logs whose lines all differ: the kinds that one node may add to the
 /// candidates, and the kinds that are counted outside the window.
 const CANDIDATES_MAX: usize = 2_000;
 const COUNTED_MAX: usize = 200_000;
 
 const TEXT_LENGTH_MAX: usize = 300;
 
-/// The times in which lines are looked for.
+/// The times in which log lines are looked for.
 pub struct LogSearch<'a> {
     pub began_unix_ms: u64,
     pub window: Range<LogTime>,
@@ -31,9 +31,9 @@ pub struct LogSearch<'a> {
 }
 
 pub struct RareLines {
-    /// The most telling ones come first.
+    /// The kinds of line, the most informative first.
     pub lines: Vec<RareLine>,
-    /// The nodes whose logs were too long to read all of them.
+    /// The nodes whose logs were too long to read in full.
     pub partial_logs: Vec<String>,
 }
 
@@ -93,7 +93,8 @@ impl KindTally {
             }
         }
 
-        // The limit must not cost a line that would have been among the first.
+        // Put close lines and complaints first, so that the limit drops no line that would rank
+        // high.
         if found.len() > CANDIDATES_MAX {
             found.sort_by_cached_key(|(is_close, _, _, text)| (!is_close, !is_complaint(text)));
         }
@@ -105,8 +106,8 @@ impl KindTally {
         }
     }
 
-    /// A kind is shown by its first line in the close times, or else in the window. It counts the
-    /// lines of the same times.
+    /// Counts a line. A kind is represented by its first line in the close times, or else in the
+    /// window, and counts only lines from the same times.
     fn add_line(&mut self, kind: u64, node: &str, at_ms: LogTime, is_close: bool, text: &str) {
         let new = || RareLine {
             at_ms,
@@ -130,6 +131,7 @@ impl KindTally {
         }
         if at_ms < known.at_ms {
             (known.at_ms, known.text) = (at_ms, text.to_owned());
+            // The writer of the shown line comes first.
             known.nodes.sort_by_key(|other| other != node);
         }
     }
@@ -143,13 +145,14 @@ impl KindTally {
     }
 }
 
-/// An indented line continues the one before it, as the frames of a stack do.
+/// Returns whether a line begins a message. An indented line continues the one before it, as the
+/// frames of a stack do.
 pub fn is_message(line: &str) -> bool {
     line != START_MARKER && !line.starts_with("  ") && !line.starts_with('\t')
 }
 
-/// The nodes take turns. Otherwise the many rare lines of one restart would hide the only line of
-/// another node.
+/// Sorts the lines, close and rare ones first, with the nodes taking turns. Otherwise the many rare
+/// lines of one restart would hide the only line of another node.
 fn rank(mut lines: Vec<RareLine>) -> Vec<RareLine> {
     // Counts within a factor of four are equally rare.
     lines.sort_by_cached_key(|line| {

@@ -1,4 +1,4 @@
-//! The role of a node during an operation, as far as probes back it.
+//! Determines the role of a node during an operation, as far as probes prove it.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::run::Leadership;
 use super::stack::ServiceReport;
 
-/// Two probes that are further apart say nothing about the time between them: an election fits in.
+/// The longest gap between two probes that still says something about the time between them. An
+/// election fits into a longer one.
 pub const PROBE_GAP_MAX_MS: u64 = 1_200;
 
 /// A time in which every probe of a node had the same result, in milliseconds since the run began.
@@ -24,13 +25,13 @@ pub struct ProbedRole {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
     Leader,
-    /// It still reports to lead, and another node has been elected since.
+    /// The node still reports that it leads, but another node has been elected since.
     DeposedLeader,
     Follower,
     Unknown,
 }
 
-/// All that a run has seen of roles. The default is for a history without a run.
+/// A run's observations of roles. The default is for a history without a run.
 #[derive(Clone, Copy, Default)]
 pub struct Roles<'a> {
     pub leaders: &'a [Leadership],
@@ -39,7 +40,7 @@ pub struct Roles<'a> {
 }
 
 impl Roles<'_> {
-    /// `None` if the service of the node has no leader.
+    /// Returns the role of a node during a time, or `None` if its service has no leader.
     pub fn during(&self, node: &str, time_ms: &Range<u64>) -> Option<Role> {
         self.leaders_among_peers(node).next()?;
 
@@ -50,7 +51,7 @@ impl Roles<'_> {
         })
     }
 
-    /// Whether the first probes found several leaders among the peers of a node.
+    /// Returns whether the first probes found several leaders among the peers of a node.
     pub fn has_shards(&self, node: &str) -> bool {
         let leaders = BTreeSet::from_iter(self.leaders_among_peers(node).map(|it| &it.node));
         let first_probes = leaders
@@ -63,7 +64,7 @@ impl Roles<'_> {
             > 1
     }
 
-    /// The result of the probes before and after this time, if they agree.
+    /// Returns whether the node led, if the probes before and after this time agree.
     fn probe_result(&self, node: &str, time_ms: &Range<u64>) -> Option<bool> {
         let mut of_node = self.probed.iter().filter(|it| it.node == node);
         let around = of_node.find(|it| it.from_ms <= time_ms.start && time_ms.end <= it.until_ms);
@@ -83,7 +84,7 @@ impl Roles<'_> {
         let Some(successor) = successors.min_by_key(|it| it.from_ms) else {
             return Role::Leader;
         };
-        // That one may lead another shard.
+        // The apparent successor may lead another shard.
         if self.has_shards(node) {
             return Role::Unknown;
         }
@@ -99,7 +100,8 @@ impl Roles<'_> {
         Role::Unknown
     }
 
-    /// The leader of another service says nothing about this node.
+    /// Returns the leaders of a node's own service. The leader of another service says nothing
+    /// about the node.
     fn leaders_among_peers(&self, node: &str) -> impl Iterator<Item = &Leadership> {
         let service = self
             .services
@@ -111,8 +113,10 @@ impl Roles<'_> {
 }
 
 impl Leadership {
+    /// Returns whether this leadership came after `other`, at another node.
     fn succeeds(&self, other: &Leadership) -> bool {
-        // A system that forgets its terms has had higher ones before.
+        // Ignore a leadership that ended before `other` began. A system that forgets its terms may
+        // have had higher ones before.
         if self.node == other.node || self.until_ms.is_some_and(|until| until < other.from_ms) {
             return false;
         }

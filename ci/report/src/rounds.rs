@@ -10,21 +10,22 @@ use crate::run::MaintenanceSpan;
 #[serde(default)]
 pub struct RoundReport {
     pub scenario: String,
-    /// The number of its `[[scenario]]` in `campaign.toml`, from 1.
+    /// The number of the round's `[[scenario]]` in `campaign.toml`, from 1.
     pub script: usize,
-    /// Its number among the rounds of its scenario, from 1.
+    /// The round's number among those of its scenario, from 1.
     pub round: u32,
     pub from_ms: u64,
     pub until_ms: u64,
-    /// The ids of its faults.
+    /// The ids of the round's faults.
     pub faults: Range<u64>,
     pub steps: Vec<StepReport>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<CommandReport>,
-    /// The number of the step because of which it does not count, from 1.
+    /// The number of the step, from 1, whose miss keeps the round from counting.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_step: Option<usize>,
-    /// Whether the load ended within it, so that nobody knows if it would have met its waits.
+    /// True if the load ended within the round, so that it is unknown whether it would have met its
+    /// waits.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub cut_short: bool,
 }
@@ -32,9 +33,10 @@ pub struct RoundReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StepReport {
     pub says: String,
-    /// `None` if the round ended before it.
+    /// The start of the step, or `None` if the round ended before it.
     pub from_ms: Option<u64>,
-    /// Whether its fault was left out, because its nodes were not free or the contract had no room.
+    /// True if the step's fault was left out, because its nodes were not free or the contract had
+    /// no room.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skipped: bool,
 }
@@ -74,18 +76,18 @@ pub struct FailedRound {
     pub round: u32,
     pub step: usize,
     pub says: String,
-    /// The indices of the rounds that may have caused it, beginning with this one.
+    /// The indices of the rounds that may have caused the violation, beginning with this round.
     pub suspects: Vec<usize>,
     /// The number of rounds from the last right response until the wrong one, if a history shows them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans: Option<usize>,
-    /// Whether the evidence also fits another round, or a fault outside of all rounds.
+    /// True if the evidence also fits another round, or a fault outside of all rounds.
     #[serde(rename = "guess", skip_serializing_if = "std::ops::Not::not")]
     pub is_guess: bool,
 }
 
 impl RoundReport {
-    /// `failover #3`.
+    /// Returns a label such as `failover #3`.
     pub fn label(&self) -> String {
         format!("{} #{}", self.scenario, self.round)
     }
@@ -96,7 +98,7 @@ impl RoundReport {
 }
 
 impl FailedRound {
-    /// `None` without suspects.
+    /// Returns the first suspect with its step at the time `at_ms`, or `None` without suspects.
     pub fn at(at_ms: u64, suspects: Vec<usize>, rounds: &[RoundReport]) -> Option<FailedRound> {
         let played = &rounds[*suspects.first()?];
         let has_begun = |step: &StepReport| step.from_ms.is_some_and(|from| from <= at_ms);
@@ -129,7 +131,7 @@ impl FailedRound {
     }
 }
 
-/// The number of rounds that met their waits.
+/// Returns the number of rounds that met their waits.
 pub fn count_met(rounds: &[RoundReport]) -> usize {
     rounds.iter().filter(|it| it.is_met()).count()
 }

@@ -38,20 +38,21 @@ pub const INVARIANTS: &str = "invariants";
 pub const LOG: &str = "log-lines";
 pub const PROPERTIES: &str = "properties";
 
-/// A smaller difference may be only the time until a client sends the next request of that kind.
+/// The least time by which an outage of only reads or writes must be longer to be named. A smaller
+/// difference may be only the time until a client sends the next request of that kind.
 const OWN_OUTAGE_SECONDS: f64 = 1.0;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReport {
     pub command: &'static str,
     pub verdict: Conclusion,
-    /// Why the verdict is unknown.
+    /// The reason why the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     pub run: PathBuf,
-    /// Includes the name of a wrong version.
+    /// The system's name, including that of a seeded bug.
     pub system: String,
-    /// The folder of its description, if that is one of the user's.
+    /// The folder of the system's manifest, if the manifest is the user's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub system_folder: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -60,14 +61,14 @@ pub struct RunReport {
     pub nodes: u8,
     #[serde(skip_serializing_if = "Hosts::is_empty")]
     pub hosts: Hosts,
-    /// In the order of the manifest, if it has services.
+    /// The services, if the system has any, in the order of the manifest.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ServiceReport>,
-    /// Who has connected to whom.
+    /// The connections that were seen between services.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<EdgeReport>,
     pub workload: String,
-    /// The sizes of its values, as `--sizes` takes them.
+    /// The sizes of the values, as `--sizes` takes them.
     pub sizes: String,
     pub seed: u64,
     pub operations: OpCounts,
@@ -81,13 +82,13 @@ pub struct RunReport {
     pub earlier_rounds: EarlierRounds,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failed_in: Option<FailedRound>,
-    /// Sorted by epoch, if the nodes report who leads.
+    /// The leaders, sorted by epoch. Empty unless the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<Leadership>,
     /// The times for which probes back the role of a node.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<ProbedRole>,
-    /// Which node ran which version when, if the system has two.
+    /// The times in which each node ran each version, if the system has two.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<VersionSpan>,
     /// The executions of the commands for maintenance, by name.
@@ -96,31 +97,32 @@ pub struct RunReport {
     /// The executions of the user's tests, by command.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<TestCounts>,
-    /// The most urgent ones come first.
+    /// The assertions, the most urgent first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionReport>,
-    /// Kinds of faults that the system does not claim to survive, which prove nothing.
+    /// The kinds of fault in the run that the system does not claim to survive. They prove nothing.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub beyond_contract: Vec<FaultKind>,
-    /// What was asked for and not reached.
+    /// The faults that were asked for and not reached.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub untested: Vec<CoverageGap>,
-    /// What a user's protocol takes for granted.
+    /// The assumptions of a user's protocol.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assumptions: Vec<String>,
     pub checks: Vec<Check>,
     pub replay: String,
     pub seconds: f64,
-    /// From the command until the first successful operation.
+    /// The time from the start of the command until the first successful operation.
     pub seconds_to_first_operation: Option<f64>,
     pub ok_per_second: f64,
     pub seconds_without_ok_max: f64,
-    /// The same for each kind alone, during the load.
+    /// The longest times without a successful read, and without a successful write, during the
+    /// load.
     pub seconds_without_read_max: f64,
     pub seconds_without_write_max: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seconds_to_recover: Option<f64>,
-    /// Milliseconds since 1970, to find the run in the nodes' logs.
+    /// The start of the run in milliseconds since 1970, to find it in the nodes' logs.
     pub began_unix_ms: u64,
     pub phases: Vec<PhaseReport>,
     pub by_operation: Vec<ByOperation>,
@@ -132,13 +134,13 @@ pub struct RunReport {
     pub page: Option<PathBuf>,
     #[serde(skip)]
     pub lines: Option<String>,
-    /// The same chart for one screen.
+    /// A shorter form of the chart in `lines`, for one screen.
     #[serde(skip)]
     pub short_chart: Option<String>,
-    /// Whether Ctrl-C or a deadline ended the run early.
+    /// True if Ctrl-C or a deadline ended the run early.
     #[serde(skip)]
     pub is_interrupted: bool,
-    /// A soak learns its moments from these.
+    /// The nodes' file operations, from which a soak learns its trigger points.
     #[serde(skip)]
     pub activity: NodeActivity,
 }
@@ -150,7 +152,7 @@ pub struct Leadership {
     /// Term, ballot or epoch; 0 if the system has none.
     pub epoch: u64,
     pub from_ms: u64,
-    /// `None` if it led until the end.
+    /// The end of the leadership, or `None` if the node led until the end.
     pub until_ms: Option<u64>,
 }
 
@@ -161,9 +163,9 @@ pub struct VersionSpan {
     /// The settings that the versions differ in, such as `version=B`.
     pub version: String,
     pub from_ms: u64,
-    /// `None` if it had this version until the end.
+    /// The end of the span, or `None` if the node had this version until the end.
     pub until_ms: Option<u64>,
-    /// The number of operations that it answered.
+    /// The number of operations that the node answered in the span.
     pub answered: u64,
 }
 
@@ -173,9 +175,9 @@ pub struct MaintenanceCounts {
     pub name: String,
     pub ok: u64,
     pub failed: u64,
-    /// The number of crashes that came just after it had begun.
+    /// The number of crashes that came just after the command had begun.
     pub before_crashes: u64,
-    /// The first of them.
+    /// The first executions.
     pub executions: Vec<MaintenanceSpan>,
 }
 
@@ -195,7 +197,7 @@ pub struct TestCounts {
     pub passed: u64,
     pub failed: u64,
     pub no_result: u64,
-    /// Those that passed or failed while a fault was in place.
+    /// The number of executions that passed or failed while a fault was in place.
     pub under_faults: u64,
 }
 
@@ -211,17 +213,17 @@ pub struct CoverageGap {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum RunNote {
-    /// Always shown in full.
+    /// A note that is always shown in full.
     Telling(String),
     /// Like `Telling`, but a full terminal may shorten its finding.
     InParts(NoteText),
-    /// The summary of a series keeps these.
+    /// A note that the run tested too little. The summary of a series keeps these.
     Thin(ThinNote),
     /// Confirms that all was as usual.
     Usual(String),
 }
 
-/// Names something that the run tested little or not at all.
+/// A note on something that the run tested little or not at all.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(transparent)]
 pub struct ThinNote {
@@ -246,7 +248,7 @@ pub enum ThinKind {
 }
 
 impl ThinKind {
-    /// Whether the note tells of the system's behaviour, not only of the run's.
+    /// Returns whether the note is about the system's behaviour, and not only the run's.
     pub fn may_explain_violation(&self) -> bool {
         matches!(self, ThinKind::LongDowntime | ThinKind::RefusedFinalReads)
     }
@@ -263,7 +265,7 @@ impl ThinKind {
 pub struct Check {
     pub checker: &'static str,
     pub verdict: Conclusion,
-    /// The way in which it failed, if the checker has several.
+    /// The way in which the check failed, if the checker has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
     #[serde(skip)]
@@ -271,7 +273,7 @@ pub struct Check {
     /// A time of the history after which nothing could have undone the violation, if one is known.
     #[serde(skip)]
     pub certain_at: Option<Duration>,
-    /// Why the verdict is unknown.
+    /// The reason why the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     pub about: String,
@@ -281,13 +283,14 @@ pub struct Check {
     pub witness: Option<Value>,
     #[serde(flatten)]
     pub anomalies: Anomalies,
-    /// Only the first violation that has a time has them.
+    /// The faults and log lines around the violation. Only the first violation that has a time has
+    /// them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
     /// All keys that are known to have no order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken_keys: Vec<tribunal_histories::Value>,
-    /// The witness for the terminal.
+    /// The counterexample, as the terminal shows it.
     #[serde(skip)]
     pub shown: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -332,12 +335,14 @@ impl RunReport {
         self.phases.iter().find(|it| it.phase == Phase::Load)
     }
 
-    /// Whether its operations are executions of tests. The time between two of them is no outage.
+    /// Returns whether the run's operations are executions of tests. The time between two of them
+    /// is no outage.
     pub fn has_only_tests(&self) -> bool {
         self.workload == TESTS && !self.tests.is_empty()
     }
 
-    /// Names reads or writes only if they alone were down for much longer.
+    /// Describes the longest outage. Names reads or writes only if they by themselves were down for
+    /// much longer.
     pub fn describe_longest_outage(&self) -> String {
         let all = self.seconds_without_ok_max.max(0.0);
         let mut text = format!("longest outage {}", HumanTime::secs(all));
@@ -392,7 +397,7 @@ impl Check {
         }
     }
 
-    /// What it has seen, as the beginning of a sentence.
+    /// Returns the check's finding, as the beginning of a sentence.
     pub fn finding(&self) -> &str {
         self.says
             .as_ref()
@@ -408,7 +413,7 @@ impl Check {
     }
 }
 
-/// The combined verdict, with the reason if it is unknown.
+/// Returns the combined verdict, with the reason if it is unknown.
 pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
     let worst = checks.iter().map(|check| check.verdict).max();
     let verdict = worst.unwrap_or(Conclusion::Unknown);
@@ -416,7 +421,7 @@ pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
         return (verdict, None);
     }
 
-    // A flood ends the run early, which explains why any other checker could not tell.
+    // A flood ends the run early, which explains why any other checker could not decide.
     let is_flood = |check: &Check| check.kind == Some(FailureKind::Flood);
     let has_flood = checks.iter().any(is_flood);
     let telling = checks.iter().filter(|check| !has_flood || is_flood(check));

@@ -1,4 +1,5 @@
-//! The report of a run on one screen: the chart, the checkers, what was tested, and the verdict with its page.
+//! The report of a run on one screen: the chart, the checkers, what was tested, and the verdict
+//! with the path of the HTML report.
 //!
 //! Only a valid run is shortened to fit. Any other shows its evidence and its reasons in full. Words
 //! are cut only on a terminal, and never from advice.
@@ -71,7 +72,8 @@ impl RunScreen {
             ));
         }
 
-        // A violation is proven, whichever faults the run has left out.
+        // A violation is proven whichever faults the run has left out, so warnings about coverage
+        // are dropped.
         let is_proven = report.verdict == Conclusion::Invalid;
         let mut warnings = run_text::warnings(report, Detail::Summary);
         warnings.retain(|warning| !(is_proven && warning.is_about_coverage));
@@ -145,7 +147,8 @@ fn shorten(warning: &Warning, width: usize) -> Option<Vec<String>> {
     Some(lines)
 }
 
-/// Several versions of a server may be installed, and the verdict is about one.
+/// Returns the line with the server's version. Several versions may be installed, and the verdict
+/// is about one.
 fn server_line(report: &RunReport, width: usize) -> Option<String> {
     let version = report
         .program
@@ -188,7 +191,7 @@ fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
         let (name, verdict) = (check.checker, check.verdict.word());
         let label = format!("{name:name_width$}  {verdict:verdict_width$}  ");
         let text = match &check.reason {
-            // An unknown verdict of the run has the reasons of its checkers.
+            // If the run's verdict is unknown, it already lists the reasons of its checkers.
             Some(reason) if report.reason.is_none() => format!("{}: {reason}", check.about),
             _ => check.about.clone(),
         };
@@ -197,7 +200,7 @@ fn checker_lines(report: &RunReport, width: usize) -> Vec<String> {
     lines
 }
 
-/// `raft on 5 nodes, 12 scenarios, 71 faults, 9000 operations, in 38.0 s`
+/// Describes the test: `raft on 5 nodes, 12 scenarios, 71 faults, 9000 operations, in 38.0 s`.
 fn describe_test(report: &RunReport) -> String {
     let mut parts = vec![format!(
         "{} on {}",
@@ -210,7 +213,7 @@ fn describe_test(report: &RunReport) -> String {
         ref several => parts.push(plural(several.len() as u64, "scenario")),
     }
 
-    // The counts would be only those of the last nodes.
+    // After several runs on fresh nodes, the counts would cover only one of them.
     if report.earlier_rounds.is_empty() {
         let faults = report.faults.iter().filter(|it| it.effective).count();
         let unit = if report.has_only_tests() {
@@ -255,7 +258,7 @@ mod tests {
         vec!["word"; count].join(" ")
     }
 
-    /// The same on a terminal, with warnings of two lines each.
+    /// Like `fit_with` on a terminal, with warnings of two lines each.
     fn fit_with_warnings(count: usize) -> Vec<String> {
         fit_with(&NoteText::finding(words(22)), count, true)
     }

@@ -1,4 +1,5 @@
-//! The report of a run with all its tables, for `--verbose`, and the parts that the short one shares.
+//! The report of a run with all its tables, for `--verbose`, and the parts that the one-screen
+//! report shares.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -22,14 +23,14 @@ use super::scenarios;
 /// The width of the fault table without the column for evidence.
 const BEFORE_EVIDENCE: usize = 86;
 
-/// The page of the run has all of them.
+/// The most assertions in the table. The HTML report has all of them.
 const ASSERTIONS_SHOWN: usize = 40;
 
 /// A sentence next to the verdict, which a reader must know to trust it.
 pub struct Warning {
     pub label: &'static str,
     pub text: NoteText,
-    /// Whether it only says that the run tested less than it was meant to.
+    /// True if the warning only says that the run tested less than it was meant to.
     pub is_about_coverage: bool,
 }
 
@@ -70,7 +71,8 @@ pub fn show(report: &RunReport) -> String {
     text + &footer(report)
 }
 
-/// The last lines: figures, verdict, notes, folder, page, and the command that repeats the run.
+/// Returns the last lines: figures, verdict, notes, folder, HTML report, and the command that
+/// repeats the run.
 fn footer(report: &RunReport) -> String {
     let seconds = |seconds: f64| HumanTime::secs(seconds.max(0.0));
     let served = report.seconds_to_first_operation;
@@ -102,7 +104,8 @@ fn footer(report: &RunReport) -> String {
     lines.join("\n")
 }
 
-/// What checkers have measured, which is the result of their workloads. The page lacks it.
+/// Returns the tables of the checkers' measurements, which are the result of their workloads. The
+/// HTML report lacks them.
 pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
     let measured = report.checks.iter().filter_map(|it| it.figures.as_ref());
     measured
@@ -113,12 +116,13 @@ pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
         })
 }
 
-/// The witness of each checker that has one, below a heading.
+/// Returns the counterexample of each checker that has one, below a heading.
 pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = String> {
     report.checks.iter().filter_map(move |check| {
         let mut shown = check.shown.as_ref()?.trim_end();
-        // For missing work in the background, the drawing has only final reads, which would push the
-        // leads off the screen. Its last paragraph lists the failing keys, if there are several.
+        // For missing work in the background, the drawing has only final reads, which would push
+        // the clues off the screen. Keep its last paragraph, which lists the failing keys, if there
+        // are several.
         let changes = check
             .circumstances
             .iter()
@@ -143,7 +147,7 @@ pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = Stri
     })
 }
 
-/// The faults and the log lines around the violation.
+/// Returns the lines about the faults and the logs around the violation.
 pub fn circumstances(report: &RunReport, room: Room) -> Vec<String> {
     let all = report.checks.iter().flat_map(|it| &it.circumstances);
     all.flat_map(|it| it.lines(&report.hosts, room, output::width()))
@@ -208,7 +212,7 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
         });
     }
 
-    // A violation that counts came before those faults.
+    // If the verdict is invalid, the violation came before the faults beyond the contract.
     if !report.beyond_contract.is_empty() && report.verdict != Conclusion::Invalid {
         let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
         warnings.push(Warning {
@@ -228,7 +232,7 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
     warnings
 }
 
-/// The pages to open, and the command that repeats the run.
+/// Returns the lines with the HTML files to open, and the command that repeats the run.
 pub fn next_steps(report: &RunReport, detail: Detail) -> Vec<String> {
     let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
     let pages = report.page.iter().chain(drawn);
@@ -272,7 +276,7 @@ fn fault_table(report: &RunReport) -> String {
     if report.faults.is_empty() {
         return String::new();
     }
-    // The evidence is on the run's page too.
+    // A narrow terminal can do without the evidence, which the HTML report has too.
     let room = Screen::of_stdout().map(|it| it.width.saturating_sub(BEFORE_EVIDENCE));
     let has_room = room.is_none_or(|room| room > 20);
     let mut rows = Builder::default();

@@ -1,8 +1,8 @@
-//! Our own reports, read back from JSON: the answer of a child process, or the verdict in the
-//! folder of a run.
+//! Tribunal's own reports, read back from JSON: the output of a child process, or the verdict in
+//! the folder of a run.
 //!
 //! A report may come from any command, and from an earlier version. So every field is optional, and
-//! one that has another shape counts as missing.
+//! a field that has another shape counts as missing.
 //!
 //! Tribunal does not parse its own sentences. Reasons and anomalies are types, and are put into words
 //! last. Code that needs a fact from a saved report gets a field here.
@@ -77,7 +77,7 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     pub failed_in: Option<FailedRound>,
     pub began_unix_ms: Option<u64>,
-    /// Empty if no command can repeat the run.
+    /// The command that repeats the run. Empty if no command can.
     #[serde(deserialize_with = "or_default")]
     pub replay: Option<String>,
     #[serde(deserialize_with = "or_default")]
@@ -188,12 +188,12 @@ pub struct SavedEvidence {
 }
 
 impl SavedEvidence {
-    /// The moment at which the fault came, in words.
+    /// Returns the trigger point at which the fault came, in words.
     pub fn moment(&self) -> Option<&str> {
         self.facts.get(tribunal_nemesis::report::MOMENT)?.as_str()
     }
 
-    /// The outage of the fault, if the run recorded it.
+    /// Returns the outage during the fault, if the run recorded it.
     pub fn outage(&self) -> Option<Duration> {
         self.facts.get(OUTAGE)?.as_u64().map(Duration::from_millis)
     }
@@ -253,7 +253,8 @@ impl SavedReport {
         SavedReport::read(&folder.join(VERDICT))
     }
 
-    /// The same for a run of `crashes`.
+    /// Reads the report in the folder of a run of `crashes`. Returns `None` if there is no readable
+    /// one.
     pub fn of_crashes(folder: &Path) -> Option<SavedReport> {
         SavedReport::read(&folder.join(CRASHES))
     }
@@ -262,7 +263,7 @@ impl SavedReport {
         serde_json::from_str(&fs::read_to_string(file).ok()?).ok()
     }
 
-    /// The number of operations in these phases.
+    /// Returns the number of operations in these phases.
     pub fn operations_in(&self, phases: impl RangeBounds<Phase>) -> usize {
         let is_inside = |it: &&SavedPhase| it.phase.is_some_and(|phase| phases.contains(&phase));
         let inside = self.phases.iter().filter(is_inside);
@@ -285,7 +286,7 @@ impl SavedReport {
         self.phases.iter().find(|it| it.phase == Some(Phase::Load))
     }
 
-    /// In whole milliseconds.
+    /// Returns the length of the load, rounded up to whole milliseconds.
     pub fn load_time(&self) -> Option<Duration> {
         let ms = (self.load_phase()?.seconds * 1000.0).ceil();
         Some(Duration::from_millis(ms as u64))
@@ -336,7 +337,7 @@ impl SavedReport {
         }
     }
 
-    /// The smallest violation that `crashes` found.
+    /// Returns the smallest violation that `crashes` found.
     pub fn first_case(&self) -> Option<&SavedCheck> {
         if self.verdict != Some(Conclusion::Invalid) {
             return None;
@@ -351,7 +352,8 @@ impl SavedReport {
 }
 
 impl SavedCheck {
-    /// The worst anomaly, if the keys were classified. The witness may then be about another one.
+    /// Returns the worst anomaly, if the keys were classified. The checker's counterexample may
+    /// then be about another anomaly.
     pub fn worst_anomaly(&self) -> Option<&SavedAnomaly> {
         self.anomalies.first().filter(|it| it.keys.is_some())
     }

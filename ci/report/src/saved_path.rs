@@ -1,4 +1,5 @@
-//! The result of `check`, `simulate` or `explore`, read back for the path in it.
+//! The result of `check`, `simulate` or `explore`, read back for its *path*: the sequence of steps
+//! that leads to a violation.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -27,7 +28,7 @@ pub struct SavedPaths {
     /// The seed that failed, in a simulation.
     #[serde(default)]
     failing: Json,
-    /// The seeds with which a whole check ends.
+    /// The simulation with which a whole check ends.
     simulated: Option<SavedSimulation>,
 }
 
@@ -52,13 +53,14 @@ pub struct SeedConditions {
 
 #[derive(Clone, Debug, Deserialize)]
 pub struct SavedProperty {
-    /// Empty for a path without a violation, which `explore` can write.
+    /// The property's name. Empty for a path without a violation, which `explore` can write.
     pub name: String,
     result: Option<String>,
     pub why: Option<String>,
     #[serde(default)]
     pub path: Vec<PathStep>,
-    /// Stays JSON until it is needed, because one of another version may not be readable.
+    /// The steps for real processes. They stay JSON until needed, because those of another version
+    /// may not be readable.
     #[serde(default)]
     script: Json,
 }
@@ -91,7 +93,7 @@ impl SavedPaths {
         Ok(paths)
     }
 
-    /// Returns all that a simulation wrote about the seed that failed; `null` without one.
+    /// Returns the JSON that a simulation wrote about the seed that failed, or `null` without one.
     pub fn failing_json(&self) -> &Json {
         match &self.simulated {
             Some(simulated) => &simulated.failing,
@@ -103,6 +105,7 @@ impl SavedPaths {
         FailingSeed::deserialize(self.failing_json()).ok()
     }
 
+    /// Returns the error for a path that another version of the program has written.
     pub fn other_version(&self) -> anyhow::Error {
         let repeat = &self.repeat;
         usage(format!(

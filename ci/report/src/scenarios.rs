@@ -7,17 +7,19 @@ use tribunal_terminal::output::joined;
 pub struct ScenarioReport {
     pub name: String,
     pub result: ScenarioResult,
-    /// The number of turns that reached its goal.
+    /// The number of turns in which the scenario reached its goal.
     pub times: u64,
-    /// Of one that was reached, the reason why it was not reached everywhere.
+    /// The reason why the scenario was not reached or not tried. For one that was reached, the
+    /// reason why it was not reached everywhere.
     pub reason: Option<String>,
-    /// In a system of several services, the same for each one, under its name.
+    /// In a system of several services, a report for each service, under the service's name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ScenarioReport>,
 }
 
 impl ScenarioReport {
-    /// Has the best result of any service, and the reasons of those to which the scenario applies.
+    /// Combines the reports of all services. The result has the best result of any service, and the
+    /// reasons of those to which the scenario applies.
     pub fn of_services(name: &str, services: Vec<ScenarioReport>) -> ScenarioReport {
         let best = services.iter().map(|it| it.result).min();
         let result = best.unwrap_or(ScenarioResult::NotTried);
@@ -49,15 +51,16 @@ impl ScenarioReport {
 pub enum ScenarioResult {
     #[serde(rename = "reached")]
     Reached,
-    /// It applies to the system, so the run has tested less than it should.
+    /// The scenario applies to the system, so the run has tested less than it should.
     #[serde(rename = "not reached")]
     NotReached,
-    /// It does not apply to the system, or flags have left it out.
+    /// The scenario does not apply to the system, or flags have left it out.
     #[serde(rename = "not tried")]
     NotTried,
 }
 
-/// All but those that were not reached, which the verdict names. Empty without any.
+/// Describes all scenarios except those that were not reached, which the verdict names. Empty if
+/// there are none.
 pub fn summarize(scenarios: &[ScenarioReport]) -> String {
     let reached = scenarios
         .iter()
@@ -69,7 +72,7 @@ pub fn summarize(scenarios: &[ScenarioReport]) -> String {
     clauses.join("; ")
 }
 
-/// Those that were reached only in part, or not tried. Empty without any.
+/// Describes the scenarios that were reached only in part, or not tried. Empty if there are none.
 pub fn describe_omissions(scenarios: &[ScenarioReport]) -> String {
     let in_part = group_by_reason("only in part", scenarios, ScenarioResult::Reached);
     let not_tried = group_by_reason("not tried", scenarios, ScenarioResult::NotTried);
@@ -80,7 +83,8 @@ pub fn describe_unreached(scenarios: &[ScenarioReport]) -> Option<String> {
     group_by_reason("not reached", scenarios, ScenarioResult::NotReached)
 }
 
-/// `not tried: failover, quorum-swap (needs a cluster), clock-jump (--faults clock)`
+/// Lists the scenarios with this result, grouped by their reasons: `not tried: failover,
+/// quorum-swap (needs a cluster), clock-jump (--faults clock)`.
 fn group_by_reason(
     label: &str,
     scenarios: &[ScenarioReport],

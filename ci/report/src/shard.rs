@@ -1,7 +1,8 @@
-//! What one machine found, in a file that `merge` reads.
+//! The results of one *part* (a shard) of a command that is split among hosts, in a file that
+//! `merge` reads.
 //!
-//! Schedulers start a part again when its machine is lost. So a part reads its own file first, goes on from
-//! there, and never drops a violation.
+//! Schedulers start a part again when its host is lost. So a part reads its own file first, resumes
+//! from there, and never drops a violation.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,12 +29,12 @@ pub struct ShardResult<S = Summary> {
     pub format: u32,
     /// The command that was split, such as `suite trial.toml`.
     pub of: String,
-    /// All its words but `--shard` and `--out`, where `of` leaves some out.
+    /// All words of the command except `--shard` and `--out`, if `of` leaves some out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub words: Vec<String>,
     /// A digest of everything that all parts have in common: entries, bounds, options.
     pub plan: String,
-    /// Whether the command came to its end.
+    /// True if the command came to its end.
     pub is_complete: bool,
     pub shard: (usize, usize),
     pub began_unix_ms: u64,
@@ -44,7 +45,8 @@ pub struct ShardResult<S = Summary> {
     pub states: u64,
     /// Goals that no search of this part reached. It is enough if another part does.
     pub missed: BTreeSet<String>,
-    /// Whether a search of this part has made a request, if any allowed one. It is enough if one part has.
+    /// True if a search of this part has made a request, and `None` if none allowed one. It is
+    /// enough if one part has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_requests: Option<bool>,
     #[serde(flatten)]
@@ -54,7 +56,7 @@ pub struct ShardResult<S = Summary> {
     /// The violations of earlier starts that the summary does not have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_violations: Vec<FailureGroup>,
-    /// What the command needs to go on where it has stopped.
+    /// The state that the command needs to resume where it stopped.
     #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub progress: serde_json::Value,
 }
@@ -89,7 +91,7 @@ impl<S: Serialize> ShardResult<S> {
         folder.join(format!("{of}-{plan}-{number}-of-{count}{ENDING}"))
     }
 
-    /// What an earlier start of the same part has left in this folder.
+    /// Reads the results that an earlier start of the same part has left in this folder.
     pub fn read_earlier(&self, folder: &Path) -> anyhow::Result<Option<ShardResult>> {
         let file = self.file_in(folder);
         if !file.exists() {
@@ -102,7 +104,8 @@ impl<S: Serialize> ShardResult<S> {
         }
     }
 
-    /// Keeps the violations of an earlier start, except those that this one takes over as its own.
+    /// Keeps the violations of an earlier start, except those that this start takes over as its
+    /// own.
     pub fn keep_violations_of(
         &mut self,
         earlier: ShardResult,
@@ -117,7 +120,7 @@ impl<S: Serialize> ShardResult<S> {
         }
     }
 
-    /// Tells the user why `merge` will not agree with this start.
+    /// Returns a note that tells the user why `merge` will not agree with this start.
     pub fn describe_earlier_violations(&self, folder: &Path) -> Option<String> {
         let first = self.earlier_violations.first()?.runs.first()?.title();
         Some(format!(
@@ -127,13 +130,14 @@ impl<S: Serialize> ShardResult<S> {
         ))
     }
 
-    /// `None` if the command has left nothing to go on with.
+    /// Reads the state to resume from, or returns `None` if the command has left none.
     pub fn read_progress<T: DeserializeOwned>(&self) -> Option<T> {
         T::deserialize(&self.progress).ok()
     }
 
-    /// Writes it to a folder, in place of the file of an earlier start. A command does so when it begins,
-    /// too: if it is killed, nobody takes the earlier result for its own.
+    /// Writes the results to a folder, in place of the file of an earlier start. A command also
+    /// does so when it begins, so that if it is killed, the earlier result is not mistaken for its
+    /// own.
     pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
         let file = self.file_in(folder);
         let text = serde_json::to_string(self)?;
@@ -144,7 +148,8 @@ impl<S: Serialize> ShardResult<S> {
 
 pub type ShardFile = (PathBuf, ShardResult);
 
-/// All parts in these folders, and what could not be read.
+/// Reads all parts in these folders. Also returns a message for each folder or file that could not
+/// be read.
 pub fn read_all(folders: &[PathBuf]) -> anyhow::Result<(Vec<ShardFile>, Vec<String>)> {
     let (mut parts, mut problems, mut known) = (Vec::new(), Vec::new(), BTreeSet::new());
     for folder in folders {
@@ -181,7 +186,7 @@ fn find_files(folder: &Path, files: &mut Vec<PathBuf>) -> std::io::Result<()> {
     }
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
-        // Thousands of runs have nothing to find.
+        // Skip the folders of runs. There may be thousands, and they contain no parts.
         if path.is_dir() && !path.is_symlink() && !path.join(CAMPAIGN).exists() {
             find_files(&path, files)?;
         } else if path.to_string_lossy().ends_with(ENDING) {
@@ -205,7 +210,8 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
         refuse!("{shown} was written by a newer version of tribunal; merge it with that one");
     }
     part.summary.valid = std::mem::take(&mut part.valid);
-    // The folder may come from another machine.
+    // The folder may have been copied from another host, so point to the runs that lie next to the
+    // file.
     let folder = file.parent().unwrap_or(Path::new(""));
     let kinds = part.summary.kinds.iter_mut();
     let kinds = kinds.chain(&mut part.earlier_violations);
@@ -220,8 +226,9 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
     Ok(part)
 }
 
-/// The `shard` of all that takes about as long as any other, in the same order. `known` is the time
-/// in seconds and the name. Without known times, the names decide.
+/// Returns the items of one `shard`, in their original order, so that all shards take about equally
+/// long. `known` gives an item's time in seconds and its name. Without known times, the names
+/// decide.
 pub fn select_shard<T>(
     all: Vec<T>,
     known: impl Fn(&T) -> (f64, String),
@@ -229,11 +236,13 @@ pub fn select_shard<T>(
 ) -> Vec<T> {
     let (part, of) = shard;
     let known: Vec<(f64, String)> = all.iter().map(known).collect();
+    // Go from the longest item to the shortest, and give each to the shard with the least work.
     let mut order: Vec<usize> = (0..all.len()).collect();
     order.sort_by(|one, other| {
         let (one, other) = (&known[*one], &known[*other]);
         other.0.total_cmp(&one.0).then_with(|| one.1.cmp(&other.1))
     });
+    // The milliseconds and the number of items of each shard.
     let mut loads = vec![(0, 0); of];
     let mut is_mine = vec![false; all.len()];
     for index in order {

@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 #[serde(default)]
 pub struct ServiceReport {
     pub name: String,
-    /// The names of its nodes.
+    /// The names of the service's nodes.
     pub nodes: Vec<String>,
     pub depends_on: Vec<String>,
-    /// Whether it ran only once, during the start.
+    /// True if the service ran only once, during the start.
     pub once: bool,
-    /// Whether it got clients.
+    /// True if the service got clients.
     pub clients: bool,
 }
 
@@ -23,6 +23,6 @@ pub struct EdgeReport {
     pub from: String,
     pub to: String,
     pub connections: u64,
-    /// When `from` last sent data, in milliseconds since the run began.
+    /// The time at which `from` last sent data, in milliseconds since the run began.
     pub last_ms: u64,
 }

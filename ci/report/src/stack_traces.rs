@@ -8,15 +8,15 @@ use tribunal_adapter::log_tail::cause_in;
 use super::circumstances::cut;
 use super::node_logs::{LogTime, node_folders};
 
-/// A deeper stack is a recursion.
+/// The most lines that are read of one trace. A deeper stack is a recursion.
 const LINES_MAX: usize = 400;
 
-/// This bounds the time for a log whose traces all differ.
+/// The most different causes. This bounds the time for a log whose traces all differ.
 const CAUSES_MAX: usize = 100;
 
 const CAUSE_LENGTH_MAX: usize = 240;
 
-/// The frames of a runtime or a library, which only passed on the program's mistake.
+/// The marks of frames in a runtime or a library, which only passed on the program's mistake.
 const LIBRARY_FRAMES: [&str; 9] = [
     "/lib/python",
     "<frozen ",
@@ -29,7 +29,8 @@ const LIBRARY_FRAMES: [&str; 9] = [
     "at sun.",
 ];
 
-/// Faults break connections on purpose, and correct programs log that.
+/// The words of errors about connections. Faults break connections on purpose, and correct programs
+/// log that.
 const CONNECTION_WORDS: [&str; 11] = [
     "connect",
     "socket",
@@ -44,7 +45,7 @@ const CONNECTION_WORDS: [&str; 11] = [
     "ioexception",
 ];
 
-/// The traces that have one cause, by the first of them.
+/// The traces that have one cause, represented by the first of them.
 pub struct StackTrace {
     pub node: String,
     pub at_ms: Option<LogTime>,
@@ -53,7 +54,8 @@ pub struct StackTrace {
     pub count: u64,
 }
 
-/// In the order of their first times.
+/// Returns the stack traces in the logs of a run, one for each cause, in the order of their first
+/// times.
 pub fn find(run: &Path, began_unix_ms: u64) -> Vec<StackTrace> {
     let mut found: Vec<(String, StackTrace)> = Vec::new();
     for node in node_folders(run) {
@@ -82,7 +84,7 @@ pub fn find(run: &Path, began_unix_ms: u64) -> Vec<StackTrace> {
     found.into_iter().map(|(_, trace)| trace).collect()
 }
 
-/// The cause of each trace in these lines, with the position of its first line.
+/// Returns the cause of each trace in these lines, with the position of its first line.
 fn causes_in(lines: &[String]) -> Vec<(usize, String)> {
     let starts = Vec::from_iter((0..lines.len()).filter(|at| begins_trace(&lines[*at..])));
     let ends = starts.iter().skip(1).copied().chain([lines.len()]);
@@ -105,11 +107,12 @@ fn begins_trace(lines: &[String]) -> bool {
         "panic serving",
     ];
 
+    // Java and JavaScript have no such mark: their error is followed by an indented `at` line.
     marks.iter().any(|mark| lines[0].contains(mark))
         || !is_indented(&lines[0]) && lines.get(1).is_some_and(is_frame)
 }
 
-/// The last error in these lines, with the innermost frame of the program itself.
+/// Returns the last error in these lines, with the innermost frame of the program itself.
 pub fn own_cause(lines: &[String]) -> Option<String> {
     let is_of_library = |line: &String| {
         line.starts_with([' ', '\t']) && LIBRARY_FRAMES.iter().any(|it| line.contains(it))
@@ -121,7 +124,7 @@ pub fn own_cause(lines: &[String]) -> Option<String> {
     Some(cut(&without_folder(&cause), CAUSE_LENGTH_MAX))
 }
 
-/// Python names files with their whole path, which would push the error out of a headline.
+/// Removes the folder from a Python frame. Its whole path would push the error out of a headline.
 fn without_folder(cause: &str) -> String {
     match cause
         .strip_prefix("File \"")

@@ -1,5 +1,5 @@
 //! The summary of several results: failures first, grouped by kind, with the commands to repeat
-//! them. `soak` writes it for its runs, and `merge` for everything that several machines found.
+//! them. `soak` writes it for its runs, and `merge` for everything that several hosts found.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -22,13 +22,13 @@ use super::moment_summary::MomentSummary;
 use super::run::{Check, RunNote, RunReport, ThinKind};
 use super::totals::Totals;
 
-/// How many valid runs the terminal shows. The file has all of them.
+/// The number of valid runs that the terminal shows. The file has all of them.
 const VALID_SHOWN: usize = 20;
 
-/// How many runs of one kind the terminal shows.
+/// The number of runs of one kind that the terminal shows.
 const GROUP_SHOWN: usize = 5;
 
-/// How many of the rarest moments the terminal shows.
+/// The number of the rarest trigger points that the terminal shows.
 const MOMENTS_SHOWN: usize = 8;
 
 #[derive(Default, Serialize, Deserialize)]
@@ -44,13 +44,15 @@ pub struct Summary {
     /// The programs that the runs tested, with their versions.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub programs: BTreeSet<String>,
-    /// What the runs tested little or not at all. It outlasts the folders of valid runs.
+    /// The notes on what the runs tested little or not at all. They outlast the folders of valid
+    /// runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<NoteGroup>,
-    /// What the runs of a soak have drawn. A kind of fault counts if it took effect.
+    /// The random choices of a soak's runs. A kind of fault counts if it took effect.
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub covered: Coverage,
-    /// For each system, the moments that its soaks know. `merge` reads them from their own files.
+    /// For each system, the trigger points that its soaks know. `merge` reads them from their own
+    /// files.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub moments: Vec<MomentSummary>,
     /// The runs that `--for` has cut short, one for each soak at most. They have no verdict.
@@ -62,7 +64,7 @@ pub struct Summary {
     /// The assertions that must be met, over all runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionTotal>,
-    /// Whether one that no run has met makes the verdict unknown.
+    /// True if an assertion that no run has met makes the verdict unknown.
     #[serde(skip)]
     pub needs_assertions: bool,
     /// Valid runs whose folders still exist.
@@ -85,7 +87,7 @@ pub struct VerdictCounts {
 #[derive(Serialize, Deserialize)]
 pub struct CutRun {
     pub seed: u64,
-    /// The time that it had, and an estimate of the time for all of it.
+    /// The time that the run had, and an estimate of the time that it needed.
     pub seconds: f64,
     pub seconds_needed: f64,
 }
@@ -94,7 +96,7 @@ pub struct CutRun {
 #[derive(Serialize)]
 pub struct UntriedChoices {
     pub choices: u64,
-    /// The least time for a soak that has them all, at the pace of this one.
+    /// The least time for a soak that covers all choices, at the pace of this one.
     pub seconds_needed: f64,
 }
 
@@ -105,14 +107,14 @@ pub struct NoteGroup {
     /// The note of the first run, and its seed.
     pub note: String,
     pub seed: u64,
-    /// How often the runs had such a note.
+    /// The number of such notes in all runs.
     pub count: u64,
 }
 
 /// Runs that failed in the same way.
 #[derive(Serialize, Deserialize)]
 pub struct FailureGroup {
-    /// Includes the name of a wrong version.
+    /// The system's name, including that of a seeded bug.
     pub system: String,
     pub kind: String,
     pub verdict: Conclusion,
@@ -131,7 +133,7 @@ pub struct ResultRow {
     #[serde(skip_serializing_if = "Hosts::is_empty")]
     pub hosts: Hosts,
     pub operations: OpCounts,
-    /// How many faults had an effect, and their kinds.
+    /// The number of faults that had an effect, as in `3 of 5`, and their kinds.
     pub faults: String,
     pub struck: String,
     pub seconds: f64,
@@ -179,8 +181,9 @@ impl Summary {
         self.cut_runs.push(run);
     }
 
-    /// Counts the choices that no run had. A run draws one value of most options, so the option
-    /// with the most of them decides how many runs are missing. Only the `blind_runs` draw them all.
+    /// Counts the choices that no run had, and estimates the time for them. A run chooses one value
+    /// of most options, so the option with the most untried values decides how many runs are
+    /// missing. Only the `blind_runs`, the random ones, choose all options.
     pub fn estimate_untried(&mut self, blind_runs: u32) {
         let (untried, runs) = (
             self.covered.untried(),
@@ -200,7 +203,7 @@ impl Summary {
         });
     }
 
-    /// The `--for` that a soak needs, if it was too short for a single run.
+    /// Returns the `--for` that a soak needs, if it was too short for a single run.
     pub fn time_for_first_run(&self) -> Option<Time> {
         if self.verdicts.total() > 0 {
             return None;
@@ -224,12 +227,13 @@ impl Summary {
         }
     }
 
-    /// The assertions that no run has met.
+    /// Returns the assertions that no run has met.
     pub fn unmet_assertions(&self) -> impl Iterator<Item = &AssertionTotal> {
         self.assertions.iter().filter(|it| it.runs == 0)
     }
 
-    /// The lines about all runs: their totals, what they covered, their notes, assertions and programs.
+    /// Returns the lines about all runs: their totals, what they covered, their notes, assertions
+    /// and programs.
     pub fn remarks(&self) -> Vec<String> {
         let mut lines = Vec::new();
         if !self.totals.is_empty() {
@@ -276,7 +280,8 @@ impl Summary {
         lines
     }
 
-    /// Adds results of one kind, and returns how many of it there are. `None` for valid ones.
+    /// Adds results of one kind, and returns the number of that kind so far. `None` for valid
+    /// results.
     pub fn add_group(&mut self, new: FailureGroup) -> Option<usize> {
         *self.verdicts.count_mut(new.verdict) += new.runs.len() as u32;
         if new.verdict == Conclusion::Valid {
@@ -315,7 +320,7 @@ impl Summary {
         }
     }
 
-    /// Takes over the results of an earlier start of the same soak, before this one has any.
+    /// Takes over the results of an earlier start of the same soak, before this start has any.
     pub fn go_on_from(&mut self, mut earlier: Summary) {
         self.time = earlier.time;
         if earlier.verdicts.total() > 0 {
@@ -329,7 +334,7 @@ impl Summary {
         failed.chain(&self.valid)
     }
 
-    /// The worst verdict, with the reason if it is unknown.
+    /// Returns the worst verdict, with the reason if it is unknown.
     pub fn verdict(&self) -> (Conclusion, Option<String>) {
         let worst = self.kinds.first().map(|kind| kind.verdict);
         let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
@@ -365,7 +370,7 @@ impl Summary {
         (!clauses.is_empty()).then(|| clauses.join("; "))
     }
 
-    /// The numbers of runs by verdict.
+    /// Returns the first line, with the numbers of runs by verdict.
     pub fn heading(&self) -> String {
         let runs = self.verdicts.total();
         let cut = match self.planned.filter(|planned| *planned != runs) {
@@ -402,7 +407,7 @@ impl Summary {
         text.trim_end().to_owned()
     }
 
-    /// What to do about the worst failure, if it is a run.
+    /// Returns a line with the command that shrinks the worst failure, if that failure is a run.
     pub fn shrink_hint(&self) -> String {
         let worst = self.kinds.first();
         let worst = worst.filter(|kind| kind.verdict == Conclusion::Invalid);
@@ -417,6 +422,8 @@ impl Summary {
         self.text(GROUP_SHOWN, 0)
     }
 
+    /// Lists up to `alike_max` runs of each kind of failure, and the valid runs unless there are
+    /// more than `valid_max`.
     fn text(&self, alike_max: usize, valid_max: usize) -> String {
         let mut text = String::new();
         for it in &self.kinds {
@@ -518,7 +525,7 @@ impl ResultRow {
     }
 }
 
-/// Seconds from a file may be anything.
+/// Converts seconds from a file, which may be any number. An impossible one becomes zero.
 fn to_duration(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
@@ -531,12 +538,12 @@ fn check_sentence(check: &Check) -> Option<&str> {
     check.says.as_deref().or(check.reason.as_deref())
 }
 
-/// A system with the name of its wrong version, if it is one.
+/// Returns a system's name, with that of its seeded bug if it has one.
 pub fn system_label(system: &str, bug: Option<&str>) -> String {
     joined([system].into_iter().chain(bug), " ")
 }
 
-/// How a run failed: `linearizability: A stale read`.
+/// Describes how a run failed: `linearizability: A stale read`.
 pub fn failure_kind(report: &RunReport) -> String {
     let Some(check) = report.first_check(report.verdict) else {
         return String::new();

@@ -1,4 +1,5 @@
-//! The line of a failed test's output that says why. The last line is usually just a count.
+//! Finds the line of a failed test's output that says why it failed. The last line is usually just
+//! a count.
 
 use tribunal_adapter::log_kinds::without_colours;
 
@@ -17,7 +18,8 @@ pub fn find(output: &[String]) -> Option<String> {
     Some(cause.trim().to_owned())
 }
 
-/// Of chained exceptions, the last one has failed the test. Without tracebacks, there is only the summary.
+/// Finds the cause in the output of pytest. Of chained exceptions, the last one has failed the
+/// test. Without tracebacks, there is only the summary.
 fn of_pytest(lines: &[String]) -> Option<String> {
     let is_error = |line: &String| line.starts_with("E  ");
     let mut blocks = lines.chunk_by(|one, next| is_error(one) == is_error(next));
@@ -30,7 +32,8 @@ fn of_pytest(lines: &[String]) -> Option<String> {
         .cloned()
 }
 
-/// The last message of the first failed test. It follows the test's result, and with `-v` precedes it.
+/// Finds the cause in the output of `go test`: the last message of the first failed test. It
+/// follows the test's result, and with `-v` precedes it.
 fn of_go(lines: &[String]) -> Option<String> {
     let result = lines.iter().position(|line| line.starts_with("--- FAIL"))?;
     let below = lines[result + 1..]
@@ -42,7 +45,8 @@ fn of_go(lines: &[String]) -> Option<String> {
     message.cloned().or_else(|| own_cause(lines))
 }
 
-/// The output of `node --test` into a file. A long message is a block of YAML.
+/// Finds the cause in the output that `node --test` writes to a file. A long message is a block of
+/// YAML.
 fn of_tap(lines: &[String]) -> Option<String> {
     let trimmed = lines.iter().map(|line| line.trim());
     let after_result = trimmed.skip_while(|line| !line.starts_with("not ok "));
@@ -54,7 +58,7 @@ fn of_tap(lines: &[String]) -> Option<String> {
     }
 }
 
-/// unittest, JUnit, Mocha and Jest.
+/// Finds the last failed assertion of unittest, JUnit, Mocha or Jest.
 fn of_assertion(lines: &[String]) -> Option<String> {
     let is_assertion = |line: &&String| {
         let first = line.split_whitespace().next().unwrap_or_default();
@@ -69,7 +73,8 @@ fn of_assertion(lines: &[String]) -> Option<String> {
     }
 }
 
-/// A script's own last words outrank a trace that it has logged earlier, and those of a runner do not.
+/// Finds the cause in a stack trace, if only a runner's closing line follows. A script's own last
+/// line outranks a trace that it has logged earlier.
 fn of_trace_before_count(lines: &[String]) -> Option<String> {
     let closings = [
         "FAILED (",
@@ -87,7 +92,7 @@ fn of_trace_before_count(lines: &[String]) -> Option<String> {
     own_cause(lines)
 }
 
-/// The words of databases, brokers and shells for something that is there already.
+/// The words with which databases, brokers and shells say that something exists already.
 const LEFTOVER_WORDS: [&str; 10] = [
     "already exist",
     "alreadyexist",
@@ -101,7 +106,7 @@ const LEFTOVER_WORDS: [&str; 10] = [
     "409 conflict",
 ];
 
-/// The last line that may complain about data from an earlier execution.
+/// Returns the last line that may complain about data from an earlier execution.
 pub fn find_leftover(lines: &[String]) -> Option<&String> {
     lines.iter().rfind(|line| {
         let line = line.to_lowercase();

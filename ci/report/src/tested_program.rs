@@ -9,15 +9,16 @@ use tribunal_terminal::output::joined;
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct TestedProgram {
-    /// `None` if the nodes run elsewhere.
+    /// The program's file. `None` if the nodes run elsewhere.
     pub path: Option<PathBuf>,
     pub version: Option<String>,
-    /// The time of the file's last change, which tells builds apart that have no version.
+    /// The time of the file's last change, which distinguishes builds that have no version.
     pub modified: Option<String>,
-    /// Why there is no version.
+    /// The reason why there is no version.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The image of each service of a Compose file. These stand for the program then.
+    /// The image of each service of a Compose file. If there are any, they take the place of the
+    /// program.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<TestedImage>,
 }
@@ -41,7 +42,7 @@ impl TestedImage {
         }
     }
 
-    /// The id as `docker images` shows it.
+    /// Returns the id as `docker images` shows it.
     pub fn short_id(&self) -> String {
         short_id(&self.id)
     }

@@ -55,7 +55,8 @@ pub fn write_log(run: &Path, node: &str, lines: &[(u64, impl AsRef<str>)]) {
     fs::write(folder.join(log_index::FILE), index).unwrap();
 }
 
-/// n1 reports to lead for 20 s, and n2 from 10 s on. n3 follows.
+/// Returns the roles of a failover: n1 reports that it leads for 20 s, and n2 from 10 s on. n3
+/// follows.
 #[cfg(test)]
 pub(crate) fn failover() -> (Vec<crate::run::Leadership>, Vec<crate::roles::ProbedRole>) {
     let leaders = serde_json::json!([

@@ -1,4 +1,5 @@
-//! How much the runs of a series have done together. It outlasts the folders of valid runs.
+//! The totals of a series of runs: operations, faults and time. They outlast the folders of valid
+//! runs.
 
 use std::fmt;
 

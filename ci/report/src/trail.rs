@@ -1,7 +1,8 @@
-//! The times at which a violation may have been caused, and the faults that came closest to them.
+//! The *trail* of a violation: the times at which it may have been caused. Ranks the faults by how
+//! close they came to those times.
 //!
-//! This ranks evidence, and proves nothing. It uses only times and kinds of fault, so it knows nothing
-//! about the system.
+//! The ranking proves nothing. It uses only times and kinds of fault, and knows nothing about the
+//! system.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,49 +17,49 @@ use tribunal_nemesis::{FaultKind, FaultReport};
 use super::fault_words::FaultOutline;
 use super::node_logs::merge_ranges;
 
-/// Nanoseconds since the history began. One that has no end lasts until `u64::MAX`.
+/// A span in nanoseconds since the history began. A span without an end lasts until `u64::MAX`.
 pub type Span = Range<u64>;
 
-/// A system may work on a request for about this long after its answer: it syncs or replicates it. A
+/// The time for which a system may work on a request after its response, to sync or replicate it. A
 /// fault that comes this much later counts half.
 const AFTERMATH_NS: u64 = 500_000_000;
 
-/// The same for work in the background, which waits in a queue first.
+/// Like `AFTERMATH_NS`, for work in the background, which waits in a queue first.
 const BACKGROUND_NS: u64 = 1_000_000_000;
 
-/// A violation that is a single moment is searched this far back, which covers a usual timeout.
+/// The time that is searched before a violation that is a single moment. It covers a usual timeout.
 const LOOK_BACK_NS: u64 = 2_000_000_000;
 
 // The weights add to the closeness of a fault, which is 1 during an operation of the trail.
 
-/// A crash can lose a change of any age, and a lost answer can repeat the change that it hits. So each
-/// of these outweighs any fault that was merely close.
+/// The weight of a crash, which can lose a change of any age, and of a lost response, which can
+/// repeat the change that it hits. Each of these outweighs any fault that was merely close.
 const LOSS_WEIGHT: f64 = 1.5;
 
-/// The weight of a weaker sign: the fault came right before the wrong answer, held up an operation, or
-/// hit the calls of a node that served one.
+/// The weight of a weaker sign: the fault came right before the wrong response, held up an
+/// operation, or hit the calls of a node that served one.
 const HINT_WEIGHT: f64 = 0.3;
 
 /// The factor for a fault that hits only nodes with clients, if work in the background is missing.
 const FOREGROUND_FACTOR: f64 = 0.3;
 
-/// The logs of this many faults matter, if several may have lost work in the background.
+/// The number of faults whose log lines matter, if several may have lost work in the background.
 const LIKELY_FAULTS_MAX: usize = 3;
 
-/// The factor for a fault after which the same request still got a right answer.
+/// The factor for a fault after which the same request still got a right response.
 const CLEARED_FACTOR: f64 = 0.25;
 
 #[derive(Clone)]
 pub struct Trail {
-    /// From the first operation until the violation was complete.
+    /// The span from the first operation until the violation was complete.
     pub window: Span,
     /// The operations before the wrong one, or the changes of its key.
     operations: Vec<Span>,
-    /// The operation with the wrong answer, or the moment of the violation.
+    /// The operation with the wrong response, or the moment of the violation.
     wrong: Span,
     /// The invocation of the last equal request that the same node answered correctly.
     last_right: u64,
-    /// A fault that was over before this time is known not to be the cause.
+    /// The time before which a fault that was over is known not to be the cause.
     cleared_until: u64,
     /// The nodes that have served the operations.
     serving_nodes: BTreeSet<String>,
@@ -70,7 +71,7 @@ pub struct Trail {
 #[derive(Clone)]
 pub struct KeyChanges {
     pub key: Option<Value>,
-    /// From the first change of this key until the end of its last one.
+    /// The span from the first change of this key until the end of its last one.
     pub time: Span,
     /// The changes of each failing key, including this one.
     pub of_failing_keys: Vec<Vec<Span>>,
@@ -82,19 +83,20 @@ pub struct TimedFault {
     pub id: Option<u64>,
     pub outline: FaultOutline,
     pub time: Span,
-    /// Its beginning as the nodes have felt it. A power loss first waits for a sync, and they serve until then.
+    /// The time from which the nodes felt the fault. A power loss first waits for a sync, and they
+    /// serve until then.
     pub struck: u64,
 }
 
 pub struct RankedFault {
     pub fault: TimedFault,
     weight: f64,
-    /// The number of failing keys that changed during it, or just before.
+    /// The number of failing keys that changed during the fault, or just before.
     pub failing_keys: usize,
 }
 
 impl Trail {
-    /// The trail of a violation that is no part of the history, such as a crash.
+    /// Returns the trail of a violation that is no part of the history, such as a crash.
     pub fn before(time: Range<Duration>) -> Trail {
         let [from, until] = [time.start, time.end].map(|at| at.as_nanos() as u64);
         let window = from.min(until.saturating_sub(LOOK_BACK_NS))..until;
@@ -109,7 +111,8 @@ impl Trail {
         }
     }
 
-    /// The trail of operations that contradict each other, in the order of their invocations.
+    /// Returns the trail of operations that contradict each other, given in the order of their
+    /// invocations.
     pub fn of_operations(history: &History, operations: &[&Operation]) -> Option<Trail> {
         let mut operations = Vec::from_iter(operations.iter().map(|it| span_of(history, it)));
 
@@ -125,7 +128,7 @@ impl Trail {
         })
     }
 
-    /// The trail of a key without a valid order. `failing_keys` are all such keys.
+    /// Returns the trail of a key without a valid order. `failing_keys` are all such keys.
     pub fn of_key(history: &History, witness: &Witness, failing_keys: &[Value]) -> Option<Trail> {
         let all = history.operations().ok()?;
         let begun = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
@@ -154,7 +157,7 @@ impl Trail {
             changes: None,
         };
 
-        // The earlier answers to an eventual read may be just as wrong.
+        // An eventual read has no last right response, since the earlier ones may be just as wrong.
         if is_eventual {
             trail.serving_nodes = all.iter().flat_map(|it| it.node.clone()).collect();
             trail.changes = earlier.map(|time| KeyChanges {
@@ -168,20 +171,20 @@ impl Trail {
         Some(trail)
     }
 
-    /// The beginning of the wrong operation, or the moment of the violation.
+    /// Returns the beginning of the wrong operation, or the moment of the violation.
     pub fn wrong_from(&self) -> u64 {
         self.wrong.start
     }
 
-    /// Leaves out all that came before a time at which the system was seen to be right.
+    /// Leaves out everything before a time at which the system was seen to be right.
     pub fn clear_until(&mut self, at: u64) {
         self.cleared_until = at;
         self.last_right = self.last_right.max(at);
         self.window.start = self.window.start.max(at);
     }
 
-    /// Returns the faults that may have caused the violation. The likeliest comes first, and the later
-    /// one of two that are equally likely.
+    /// Returns the faults that may have caused the violation, the likeliest first. Of two that are
+    /// equally likely, the later comes first.
     pub fn rank(&self, mut faults: Vec<TimedFault>) -> Vec<RankedFault> {
         faults.retain(|it| it.time.end >= self.cleared_until);
         let unranked = faults.into_iter().rev().map(|fault| RankedFault {
@@ -204,7 +207,8 @@ impl Trail {
             }
         }
 
-        // A node is still behind, or still believes that it leads, for a while after a heal.
+        // Also keep a fault that was healed just before. A node is still behind, or still believes
+        // that it leads, for a while after a heal.
         let ends = ranked.iter().map(|it| it.fault.time.end);
         let last_heal = ends.filter(|end| *end < self.window.start).max();
         let recent_heal = last_heal.filter(|end| self.window.start - end <= LOOK_BACK_NS);
@@ -247,7 +251,7 @@ impl Trail {
             weight += 2.0 * HINT_WEIGHT;
         }
 
-        // An operation that it has hit may take effect after its heal.
+        // An operation that the fault has hit may take effect after the heal.
         let over = hit.iter().map(|it| it.end).fold(time.end, u64::max);
         if over < self.last_right {
             weight *= CLEARED_FACTOR;
@@ -255,8 +259,8 @@ impl Trail {
         weight
     }
 
-    /// Divides the one vote of a failing key among the faults. So a key that changed for a moment says
-    /// more than one that met every fault of the run.
+    /// Divides the one vote of a failing key among the faults. So a key that changed only briefly
+    /// says more than one that met every fault of the run.
     fn share_blame(&self, changes: &[Span], faults: &mut [RankedFault]) {
         let mut shares = Vec::new();
         for it in faults.iter_mut() {
@@ -283,7 +287,8 @@ impl Trail {
         }
     }
 
-    /// The first of the ranked faults, if more than its place in the window points to it.
+    /// Returns the first of the ranked faults, if more points to it than just being within the
+    /// window.
     pub fn likeliest<'a>(&self, ranked: &'a [RankedFault]) -> Option<&'a RankedFault> {
         ranked.first().filter(|first| match self.changes {
             Some(_) => first.failing_keys > 0,
@@ -291,8 +296,8 @@ impl Trail {
         })
     }
 
-    /// The times whose log lines matter most: those of the likeliest fault, and of the operations since
-    /// the last right answer.
+    /// Returns the times whose log lines matter most: those of the likeliest fault, and of the
+    /// operations since the last right response.
     pub fn close_times(&self, ranked: &[RankedFault]) -> Vec<Span> {
         let likeliest = self.likeliest(ranked);
         let mut times = Vec::new();
@@ -353,7 +358,8 @@ impl TimedFault {
     }
 }
 
-/// The index keeps the order in a history without times, and adds a millisecond for a million events.
+/// Returns the time of an event plus its index. The index keeps the order in a history without
+/// times, and adds only a millisecond for a million events.
 fn time_of(event: &Event) -> u64 {
     event.time.saturating_add(event.index)
 }
@@ -368,6 +374,7 @@ pub(crate) fn span_of(history: &History, operation: &Operation) -> Span {
     time_at(history, operation.invoked)..time_at(history, completed)
 }
 
+/// Returns the smallest span that covers all of these.
 fn hull(spans: &[Span]) -> Option<Span> {
     let join = |one: Span, other: Span| one.start.min(other.start)..one.end.max(other.end);
     spans.iter().cloned().reduce(join)
@@ -377,14 +384,14 @@ fn overlaps(one: &Span, other: &Span) -> bool {
     one.start <= other.end && other.start <= one.end
 }
 
-/// 1 for a fault during one of the operations, and less the later it comes after one.
+/// Returns 1 for a fault during one of the operations, and less the later it comes after one.
 fn closeness(fault: &Span, operations: &[Span], half_life_ns: u64) -> f64 {
     let before = operations.iter().filter(|it| it.start <= fault.end);
     let gap = before.map(|it| fault.start.saturating_sub(it.end)).min();
     gap.map_or(0.0, |gap| 1.0 / (1.0 + gap as f64 / half_life_ns as f64))
 }
 
-/// Whether the operation with this name is a read that is repeated after the heal.
+/// Returns whether the operation with this name is a read that is repeated after the heal.
 pub fn is_eventual(witness: &Witness, f: &str) -> bool {
     let operation = witness.spec.model().and_then(|model| model.operation(f));
     operation.is_some_and(|it| it.access == Access::Eventually)
@@ -404,7 +411,7 @@ fn in_trail_of(witness: &Witness, is_eventual: bool) -> impl Fn(&&Operation) -> 
     }
 }
 
-/// Whether an operation may have changed its key.
+/// Returns whether an operation may have changed its key.
 fn is_change(witness: &Witness, operation: &Operation) -> bool {
     let is_read = match witness.spec.model() {
         Some(model) => (model.operation(&operation.f)).is_some_and(|it| it.access.is_read()),
@@ -429,7 +436,8 @@ fn changes_by_key(
     by_key.into_values().collect()
 }
 
-/// The index of its invocation. Every answer before the refuted one fits some order.
+/// Returns the invocation of the last equal request that succeeded at the same node before
+/// `refuted`. Every response before the refuted one fits some order.
 fn last_right_answer(on_key: &[&Operation], refuted: &Operation) -> Option<u64> {
     let is_right = |it: &&&Operation| {
         (&it.f, &it.argument, &it.node) == (&refuted.f, &refuted.argument, &refuted.node)

@@ -10,11 +10,13 @@ use tribunal_histories::{History, Kind, Nil, Value};
 use super::counterexample::Anomalies;
 use super::excerpt::Excerpt;
 
-/// The verdict is known already, so these searches only get a moment: each, and together.
+/// The time limits for each search, and for all together. They are short, since the verdict is
+/// known already.
 const TIME_EACH: Duration = Duration::from_secs(1);
 const TIME_MAX: Duration = Duration::from_secs(3);
 
-/// Above this, a single check without any search takes longer than that.
+/// The most events that are checked. With more, even a check without any search exceeds the time
+/// limits.
 const EVENTS_MAX: usize = 1_000_000;
 
 /// Sets `holds` if the only anomalies are stale reads.
@@ -50,13 +52,15 @@ pub fn add_strongest(
             continue;
         }
 
-        // This is by far the slowest check, and it cannot pass without the plain one.
+        // Causal memory is by far the slowest check, and it cannot pass unless plain causal
+        // consistency does.
         if property == Property::CausalMemory
             && check(Property::Causal, history) != Conclusion::Valid
         {
             continue;
         }
 
+        // Check the keys with distinct values first. They are quick, and may refute the property.
         let of_part = distinct.as_ref().map(|part| check(property, part));
         if of_part == Some(Conclusion::Invalid) {
             continue;
@@ -74,7 +78,8 @@ pub fn add_strongest(
     }
 }
 
-/// The part of a history that is quick to decide. `None` if that is all of it, or nothing.
+/// Returns the part of a history on keys that got no value twice, which is quick to decide. `None`
+/// if that is all of the history, or nothing.
 fn keys_with_distinct_values(history: &History) -> Option<History> {
     let mut written = BTreeSet::new();
     let mut ambiguous = BTreeSet::new();

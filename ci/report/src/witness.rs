@@ -1,4 +1,5 @@
-//! The fields of a witness that reports and pages use, whichever checker wrote it.
+//! The fields of a *witness* (a checker's counterexample) that reports use, whichever checker wrote
+//! it.
 //!
 //! A counterexample leaves the checker as JSON. It is read by its fixed JSON names, never by its
 //! sentences.
@@ -14,7 +15,7 @@ use tribunal_terminal::output::joined;
 
 use super::saved::or_default;
 
-/// Each checker writes only some of these fields.
+/// The fields of a counterexample. Each checker writes only some of them.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct WitnessFields {
@@ -34,7 +35,7 @@ pub struct WitnessFields {
     /// The time of a violation that is no part of the history, in milliseconds since the run began.
     #[serde(deserialize_with = "or_default")]
     pub at_ms: Option<u64>,
-    /// The beginning of the test that failed then.
+    /// The start of the test that failed at `at_ms`.
     #[serde(deserialize_with = "or_default")]
     pub began_ms: Option<u64>,
     /// The edges of a cycle.
@@ -90,12 +91,12 @@ struct NeededOperation {
     f: String,
     #[serde(default)]
     value: Value,
-    /// The answer, which may be nil. It is missing if the operation has none.
+    /// The response, which may be nil. `None` if the operation has no response.
     #[serde(default, deserialize_with = "present")]
     seen: Option<Value>,
 }
 
-/// The index of an operation's invocation, alone or in a description of the operation.
+/// The index of an operation's invocation, by itself or in a description of the operation.
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(untagged)]
 enum OperationRef {
@@ -105,17 +106,17 @@ enum OperationRef {
 
 #[derive(Clone, Debug, Deserialize)]
 struct Prefix {
-    /// The index of its last event.
+    /// The index of the prefix's last event.
     last: u64,
 }
 
-/// Tells a field that is `null` from one that is missing.
+/// Distinguishes a field that is `null` from one that is missing.
 fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Error> {
     Value::deserialize(field).map(Some)
 }
 
 impl WitnessFields {
-    /// Reads a witness. One that is no object has none of the fields.
+    /// Reads a counterexample. If it is not a JSON object, it has none of the fields.
     pub fn of(witness: &Json) -> WitnessFields {
         if !witness.is_object() {
             return WitnessFields::default();
@@ -131,7 +132,7 @@ impl WitnessFields {
         }
     }
 
-    /// Returns the most telling of its texts.
+    /// Returns the most informative of the counterexample's texts.
     pub fn gist(&self) -> Option<&str> {
         let texts = [
             self.explanation.as_ref(),
@@ -178,7 +179,7 @@ impl NeededOperation {
     }
 }
 
-/// The operations that the witness names, by the index of their invocation.
+/// Returns the operations that a counterexample names, by the index of their invocation.
 pub fn named_by(witness: &Witness) -> BTreeSet<u64> {
     let steps = witness.orders.iter().flat_map(|order| &order.steps);
     let placed = steps.map(|step| &step.operation);

@@ -1,4 +1,4 @@
-//! The sentence about an answer that the user's model does not allow.
+//! Writes the sentence about a response that the user's model does not allow.
 
 use tribunal_checker::linearizability::witness::Witness;
 use tribunal_histories::{History, Value};

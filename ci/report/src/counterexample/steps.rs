@@ -7,13 +7,15 @@ use tribunal_histories::Origin;
 use tribunal_terminal::output::{Detail, plain, wrap_beside};
 use tribunal_terminal::units::plural;
 
-/// Shorter times are no real ones: the history only counts its events.
+/// The smallest timestamp that counts as a real time. With smaller ones, the history only numbers
+/// its events.
 const TIME_MIN_NS: u64 = 1_000_000;
 
-/// With this many steps of context, an example still fits on one screen.
+/// The most steps of context that are shown. With this many, an example still fits on one screen.
 const CONTEXT_SHOWN: usize = 5;
 
-/// The room for `cas [1001,1002]`. With less, the times of a step get their own line.
+/// The least width for a step's text, enough for `cas [1001,1002]`. With less room, the times of a
+/// step get their own line.
 const TEXT_WIDTH_MIN: usize = 16;
 
 /// An operation or a fault.
@@ -32,7 +34,7 @@ pub struct Step {
     pub origin: Option<Origin>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub landmark: Option<Landmark>,
-    /// Whether it only completes the story, and is no part of the proof.
+    /// True if the step only gives context, and is no part of the proof.
     #[serde(
         rename = "context",
         default,
@@ -47,14 +49,14 @@ pub struct Step {
     pub is_unknown: bool,
 }
 
-/// An end of the story of a key.
+/// A mark on a step that begins or ends the story of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Landmark {
     #[serde(rename = "last right read")]
     LastRightRead,
     #[serde(rename = "first wrong read")]
     FirstWrongRead,
-    /// The operation on another kind of object that no order explains.
+    /// The operation that no order explains, on an object other than a register.
     #[serde(rename = "does not fit")]
     Unexplained,
 }
@@ -67,7 +69,7 @@ pub fn list_steps(steps: &[Step], detail: Detail, width: usize) -> Vec<String> {
     let shown = (0..steps.len()).filter(|at| !folded.contains(at));
     let layout = Layout::of(&Vec::from_iter(shown.map(|at| &steps[at])));
 
-    // One line stands for all folded steps, in the place of the first.
+    // One line replaces all folded steps, in the place of the first.
     let mut lines = Vec::new();
     for (at, step) in steps.iter().enumerate() {
         if !folded.contains(&at) {
@@ -84,7 +86,8 @@ pub fn list_steps(steps: &[Step], detail: Detail, width: usize) -> Vec<String> {
     lines
 }
 
-/// Unknown outcomes explain the most, and after them the latest steps.
+/// Returns the positions of the context steps to hide. Steps with unknown outcomes explain the most
+/// and are kept first, and then the latest steps.
 fn choose_folded(steps: &[Step]) -> BTreeSet<usize> {
     let is_foldable = |at: &usize| steps[*at].is_context && steps[*at].landmark.is_none();
     let mut context = Vec::from_iter((0..steps.len()).filter(is_foldable));
@@ -93,6 +96,7 @@ fn choose_folded(steps: &[Step]) -> BTreeSet<usize> {
     }
 
     context.sort_by_key(|at| steps[*at].is_unknown);
+    // Keep one step fewer, since the line about the folded steps takes its place.
     context.truncate(context.len() + 1 - CONTEXT_SHOWN);
     BTreeSet::from_iter(context)
 }
@@ -106,9 +110,9 @@ fn describe_fold(count: usize, unknown: usize) -> String {
 }
 
 struct Layout {
-    /// Whether times are shown in seconds, as those of a run are everywhere.
+    /// True if times are shown in seconds, as they are everywhere for a run.
     has_seconds: bool,
-    /// Those of [`Layout::cells`].
+    /// The widths of the columns of [`Layout::cells`].
     widths: [usize; 4],
 }
 
@@ -130,7 +134,8 @@ impl Layout {
         layout
     }
 
-    /// The lines, the indices, the times and the client.
+    /// Returns the cells before a step's text: its lines and indices in the original file, its
+    /// times, and its client.
     fn cells(&self, step: &Step) -> [String; 4] {
         let origin = step.origin.as_ref();
         let when = match origin {
@@ -190,7 +195,7 @@ impl Step {
         }
     }
 
-    /// `process 3 at n1 (leader)`.
+    /// Describes the client of the step: `process 3 at n1 (leader)`.
     fn who(&self) -> String {
         let mut who = self.client.clone().unwrap_or_default();
         who.extend(

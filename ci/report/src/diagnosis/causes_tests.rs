@@ -1,4 +1,5 @@
-//! Generated histories of a store with one known flaw. No headline may name another one.
+//! Tests the diagnosis on generated histories of a store with one known flaw. No headline may name
+//! another flaw.
 
 use proptest::prelude::{any, prop_assert, proptest};
 use rand::{RngExt, SeedableRng};
@@ -10,11 +11,11 @@ use super::*;
 const NODES: usize = 3;
 const OPERATIONS: usize = 200;
 
-/// Seconds between two operations, and the chance that a flaw shows in one.
+/// The seconds between two operations, and the chance that a flaw shows in one.
 const INTERVAL: f64 = 0.1;
 const FLAW_CHANCE: f64 = 0.1;
 
-/// A retry or a lagging replica is so many operations late.
+/// The number of operations by which a retry or a lagging replica is late.
 const DELAY: usize = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -141,7 +142,7 @@ impl Store {
         );
     }
 
-    /// Each operation may overlap the next one.
+    /// Records an operation, which may overlap the next one.
     fn record(&mut self, position: usize, delay: usize, node: usize, words: &str) {
         let from = 1.0 + INTERVAL * position as f64;
         let until = from + INTERVAL * (delay as f64 + self.rng.random_range(0.0..1.5));
@@ -154,7 +155,7 @@ impl Store {
     }
 }
 
-/// `None` if the flaw has not shown.
+/// Returns the headline for a generated history, or `None` if the flaw has not shown.
 fn headline(flaw: Flaw, seed: u64, has_few_values: bool, has_nodes: bool) -> Option<Failure> {
     let mut store = Store {
         flaw,
@@ -182,7 +183,7 @@ proptest! {
     #[test]
     fn no_headline_names_a_wrong_kind(seed in any::<u64>(), has_few_values: bool, has_nodes: bool) {
         for flaw in Flaw::ALL {
-            // The other three only say what was seen.
+            // The other three kinds name no cause, and only say what was seen.
             let right = [flaw.kind(), Anomaly::StaleRead, Anomaly::WrongCas, Anomaly::NoOrder(None)];
             if let Some(found) = headline(flaw, seed, has_few_values, has_nodes) {
                 let is_right = right.map(FailureKind::Anomaly).contains(&found.kind);

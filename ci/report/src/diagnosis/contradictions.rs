@@ -1,4 +1,4 @@
-//! The anomalies that a checker has named itself, and the cycles of transactions.
+//! Describes the anomalies that a checker has named itself, and classifies cycles of transactions.
 
 use serde_json::Value as Json;
 
@@ -48,6 +48,7 @@ fn classify_cycle(links: &[Link]) -> Option<(Anomaly, &'static str)> {
     use Dependency::{ReadWrite, RealTime, Session, WriteRead, WriteWrite};
 
     let mut kinds: Vec<Dependency> = links.iter().map(|link| link.kind).collect();
+    // A cycle can be listed from any edge, and the patterns below begin with a read-write edge.
     if kinds.first() != Some(&ReadWrite) {
         kinds.rotate_left(1);
     }

@@ -1,5 +1,6 @@
-//! A weaker consistency model lets a new session read any old state, so it accepts a store that has
-//! lost its data. It may also order two writes against real time, unless one has seen the other.
+//! Finds lost writes that a weaker consistency model would accept. Such a model lets a new session
+//! read any old state, so it accepts a store that has lost its data. It may also order two writes
+//! against real time, unless one has seen the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,13 +10,15 @@ use super::kinds::{self, Cause, Finding};
 use super::scene::Scene;
 use super::{Context, Diagnosis, examples};
 
-/// Finds registers that end with their initial value, or with one that an acknowledged writer had seen.
+/// Finds registers that have lost an acknowledged write: they end with their initial value, or with
+/// a value that the writer had already seen.
 pub fn find_lost_writes(history: &History, context: Context<'_>) -> Option<Diagnosis> {
     let scene = Scene::new(history, context);
     examples::of_findings(&scene, &find_losses(&scene))
 }
 
-/// The keys of these registers. While a run still reads, they may only be behind.
+/// Returns the keys of the registers that `find_lost_writes` would report. While a run still reads,
+/// they may only be behind.
 pub fn find_lacking_keys(history: &History) -> BTreeSet<Value> {
     let scene = Scene::new(history, Context::NONE);
     let losses = find_losses(&scene);
@@ -42,7 +45,7 @@ fn find_losses<'a>(scene: &'a Scene<'_>) -> Vec<Finding<'a>> {
     findings
 }
 
-/// For a session, a key and a value, the first operation that has read or written that value.
+/// Maps each session, key and value to the first operation that read or wrote that value.
 fn first_seen<'a>(scene: &'a Scene<'_>) -> BTreeMap<(u64, Option<&'a Value>, &'a Value), u64> {
     let mut seen = BTreeMap::new();
     for operation in &scene.operations {

@@ -31,15 +31,17 @@ const WORST_FIRST: [Anomaly; 10] = [
     Anomaly::StaleRead,
 ];
 
-/// The checker draws no more operations than this either.
+/// The most operations in an example. The checker draws no more than this either.
 const OPERATIONS_MAX: usize = 12;
 
-/// Examples with more faults are all equally unclear.
+/// The most faults that are counted when examples are compared. Examples with more are all equally
+/// unclear.
 const FAULTS_COMPARED: usize = 20;
 
 const KEYS_NAMED: usize = 3;
 
-/// `None` without any finding.
+/// Builds a diagnosis with one example for each kind of finding. Returns `None` if there are no
+/// findings.
 pub fn of_findings(scene: &Scene<'_>, findings: &[Finding<'_>]) -> Option<Diagnosis> {
     let mut examples = Vec::new();
     let mut worst = None;
@@ -73,7 +75,8 @@ fn keys_of<'f, 'a: 'f>(
         .collect()
 }
 
-/// A plain stale read is one of which no more is known, so it counts only on a key without another kind.
+/// Returns the findings of one kind. A plain stale read is one of which no more is known, so it
+/// counts only on a key without another kind.
 fn select<'f, 'a>(findings: &'f [Finding<'a>], anomaly: &Anomaly) -> Vec<&'f Finding<'a>> {
     let (mut selected, others): (Vec<_>, Vec<_>) =
         findings.iter().partition(|it| it.anomaly == *anomaly);
@@ -84,7 +87,8 @@ fn select<'f, 'a>(findings: &'f [Finding<'a>], anomaly: &Anomaly) -> Vec<&'f Fin
     selected
 }
 
-/// The clearest example has the fewest faults to choose from, and values that were written once.
+/// Returns a key that sorts the clearest example first. That example has the fewest faults to
+/// choose from, and values that were written once.
 fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
     let read = finding.read.operation;
     let (write, is_open_ended) = match finding.cause {
@@ -96,7 +100,8 @@ fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
     let kinds = Vec::from_iter(faults.take(FAULTS_COMPARED).map(|it| it.outline.kind()));
     (
         kinds.len(),
-        // If a kill is enough, a power loss would point to a missing sync in vain.
+        // Prefer an example without a power loss. If a kill is enough, it would wrongly suggest a
+        // missing sync.
         kinds.contains(&Some(FaultKind::PowerLoss)),
         is_open_ended,
         !finding.is_plain,
@@ -131,7 +136,7 @@ fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -
     }
 }
 
-/// From the write that was missed until the wrong read.
+/// Returns the trail of a finding, from the write that was missed until the wrong read.
 fn trail_of(scene: &Scene<'_>, finding: &Finding<'_>) -> Option<Trail> {
     let since = match finding.cause {
         Cause::Missed(write, _) if finding.anomaly != Anomaly::AppliedTwice => {
@@ -145,7 +150,7 @@ fn trail_of(scene: &Scene<'_>, finding: &Finding<'_>) -> Option<Trail> {
     Trail::of_operations(scene.history, &operations)
 }
 
-/// Counts the failing keys that show none of the kinds.
+/// Adds an entry for the failing keys that show none of the known kinds.
 pub fn add_unclassified(
     anomalies: &mut Anomalies,
     findings: &[Finding<'_>],
@@ -194,7 +199,8 @@ pub fn of_proof(
             let trail = Trail::of_key(scene.history, witness, failing_keys);
             wrong_operation = witness.refuted.as_ref().map(|it| it.invoked);
 
-            // The evidence of missing work in the background is a final read, which points to no cause.
+            // If background work is missing, the evidence is a final read. That points to no cause,
+            // so it needs no steps.
             let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
             if !is_in_background || scene.history.is_imported() {
                 example.steps = steps_of_order(scene, witness, trail.as_ref());
@@ -247,6 +253,7 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
     let wrong = witness.refuted.as_ref().and_then(find);
     let mut proof = operations_of(scene, witness);
     let mut context = Vec::new();
+    // With too many operations, only the wrong one counts as proof, and the rest as context.
     if witness.needed.len() > OPERATIONS_MAX {
         context = std::mem::replace(&mut proof, Vec::from_iter(wrong));
     }
@@ -255,8 +262,8 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
     match wrong {
         Some(wrong) if witness.spec.is_register() => story::steps(scene, &proof, wrong, trail),
         _ => {
-            // Nearly all operations of a model are optional. Those of a lock are its releases, without
-            // which the others make no sense.
+            // Leave out the optional operations of a model, which are nearly all of them. Those of
+            // a lock are its releases, without which the others make no sense.
             let optional = witness.optional.iter().filter_map(find);
             match witness.spec.model() {
                 Some(_) => {}
@@ -280,7 +287,8 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
     }
 }
 
-/// A read may return thousands of elements, of which the proof needs one or two.
+/// Shortens the reads of an example to the elements that the proof needs. A read may return
+/// thousands.
 fn narrow_reads(example: &mut Counterexample, witness: &Witness) {
     let elements = Vec::from_iter(witness.elements.iter().chain(&witness.part));
     let mut has_reads = false;
@@ -345,7 +353,8 @@ fn list_keys(keys: &[Option<&Value>]) -> String {
     named
 }
 
-/// The operations that a witness needs; for a register, with the writes of the values that they read.
+/// Returns the operations that a counterexample needs. For a register, adds the writes of the
+/// values that they read.
 fn operations_of<'a>(scene: &'a Scene<'_>, witness: &Witness) -> Vec<&'a Operation> {
     let needed = witness.needed.iter().chain(&witness.refuted);
     let needed = BTreeSet::from_iter(needed.map(|it| it.invoked));

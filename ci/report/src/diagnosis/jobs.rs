@@ -15,7 +15,7 @@ use crate::witness::WitnessFields;
 
 const FAULTS_NAMED: usize = 2;
 
-/// Workers run several jobs at once, so a job may outlast a later one by a little.
+/// The time by which a job may outlast a later one, since workers run several jobs at once.
 const OVERLAP_NS: u64 = 100_000_000;
 
 pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
@@ -62,7 +62,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
     diagnosis.trail = Some(trail);
 }
 
-/// From the submission of a job until a later one is seen to have run.
+/// Returns the span from the submission of a job until a later job is seen to have run.
 fn time_until_turn(history: &History, submit: &Operation) -> Span {
     let operations = history.operations().unwrap_or_default();
     let overtaking = operations.iter().find(|read| {
@@ -77,7 +77,7 @@ fn time_until_turn(history: &History, submit: &Operation) -> Span {
     time_of(history, submit.invoked)..time_of(history, until).saturating_add(OVERLAP_NS)
 }
 
-/// The time of the last event up to this index.
+/// Returns the time of the last event up to this index.
 fn time_of(history: &History, index: u64) -> u64 {
     history
         .events

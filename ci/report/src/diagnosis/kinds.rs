@@ -18,7 +18,8 @@ pub struct Finding<'a> {
     pub cause: Cause<'a>,
     /// All operations that a reader needs to see.
     pub evidence: Vec<&'a Operation>,
-    /// Whether the value of the read has at most one possible source, which makes a clearer example.
+    /// True if the value of the read has at most one possible source, which makes a clearer
+    /// example.
     pub is_plain: bool,
     /// The causes that the history leaves open, if it proves none.
     pub suspects: Vec<Suspect>,
@@ -47,11 +48,11 @@ pub enum Cause<'a> {
 /// The later history of a write that a read has missed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
-    /// A later read returned it.
+    /// A later read returned the write's value.
     Survived,
-    /// The last reads of the key lack it, at every node that still serves.
+    /// The last reads of the key lack the write, at every node that still serves.
     GoneInTheEnd,
-    /// It was overwritten, or the history ends, before any read returned it again.
+    /// The write was overwritten, or the history ends, before any read returned its value again.
     Unseen,
 }
 
@@ -62,7 +63,8 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
     for register in &registers {
         let mut of_key = sort_reads(register, &mut findings);
         if let Some(divergence) = find_divergence(scene, register) {
-            // The last reads of such a key are more than stale.
+            // The divergence already covers reads that miss the last write, unless that write is
+            // gone everywhere.
             of_key.retain(|miss| !miss.is_of_last_write() || miss.is_gone_in_the_end(scene));
             findings.push(divergence);
         }
@@ -76,7 +78,7 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
     findings
 }
 
-/// The acknowledged writes that every node lacks in the end, whatever the cause.
+/// Returns the acknowledged writes that every node lacks in the end, whatever the cause.
 pub fn find_lasting_lacks<'a>(
     scene: &'a Scene<'_>,
     keys: &BTreeSet<Option<&Value>>,
@@ -92,7 +94,8 @@ pub fn find_lasting_lacks<'a>(
         .collect()
 }
 
-/// Returns the stale reads by the write that they missed, and adds the other wrong ones to `findings`.
+/// Returns the stale reads, grouped by the write that they missed. Adds the other wrong reads to
+/// `findings`.
 fn sort_reads<'r, 'a>(
     register: &'r Register<'a>,
     findings: &mut Vec<Finding<'a>>,
@@ -107,7 +110,7 @@ fn sort_reads<'r, 'a>(
             }
             let evidence = write.into_iter().chain([read.operation]).collect();
             findings.push(Finding {
-                // A cas that ignores its condition has not seen that value.
+                // A cas may have ignored its condition, so it does not prove that it saw the value.
                 anomaly: if is_read(read.operation) {
                     anomaly
                 } else {
@@ -155,7 +158,7 @@ fn sort_reads<'r, 'a>(
     misses.collect()
 }
 
-/// Two nodes whose last reads differ, although each had the time to catch up.
+/// Finds two nodes whose last reads differ, although each had the time to catch up.
 fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Finding<'a>> {
     let last_write = register
         .writes
@@ -181,7 +184,8 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
         return None;
     }
 
-    // So may a loss or a repeated write, if the first read was right and the old value only came after it.
+    // A loss or a repeated write may also have come between the two, if the first read was right
+    // and the old value only came after it.
     let was_wrong_before = register.reads.iter().any(|it| {
         it.value == newest.value
             && it.operation.invoked > end_of(last_write.operation)
@@ -207,7 +211,7 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
     })
 }
 
-/// The last of these reads at each node, by invocation.
+/// Returns the last of these reads at each node, in the order of their invocations.
 pub fn last_by_node<'a>(scene: &Scene<'_>, reads: &[Read<'a>]) -> Vec<Read<'a>> {
     let with_nodes = reads
         .iter()
@@ -217,7 +221,7 @@ pub fn last_by_node<'a>(scene: &Scene<'_>, reads: &[Read<'a>]) -> Vec<Read<'a>> 
     last
 }
 
-/// The operations which show that a write took effect before this event.
+/// Returns the operations which show that a write took effect before this event.
 pub fn proof_of<'a>(write: &Write<'a>, event: u64) -> Vec<&'a Operation> {
     let mut proof = vec![write.operation];
     if !write.is_acknowledged() || end_of(write.operation) > event {

@@ -129,7 +129,7 @@ fn a_kind_is_claimed_only_with_its_proof() {
         (&[DivergedReplicas], "5 n3 read 5; 5.1 n1 read 7"),
         // All nodes may have lost it between the two reads.
         (&[StaleRead], "5 n1 read 7; 7 n3 read 5"),
-        // The node that has it fails once.
+        // The node that has the write fails once.
         (&[StaleRead], "5 n3 read 5; 5 n1 read null fail"),
         (
             &[StaleRead],

@@ -1,5 +1,5 @@
-//! Appends in transactions that were lost or applied twice. A checker of isolation sees a loss only as
-//! a cycle, which may lead through many innocent transactions.
+//! Finds appends in transactions that were lost or applied twice. A checker of isolation sees a
+//! loss only as a cycle, which may lead through many innocent transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +16,12 @@ use crate::counterexample::Counterexample;
 use crate::failure::FailureKind;
 use crate::trail::Trail;
 
+/// The appends to one key, and its reads.
 #[derive(Default)]
 struct List<'a> {
     /// The transactions that append each element.
     appends: BTreeMap<&'a Value, Vec<&'a Operation>>,
-    /// By invocation.
+    /// The reads with their elements, in the order of their invocations.
     reads: Vec<(&'a Operation, &'a [Value])>,
 }
 
@@ -28,11 +29,12 @@ struct WrongAppend<'a> {
     key: &'a Value,
     element: &'a Value,
     append: &'a Operation,
-    /// The first read from which on it is wrong.
+    /// The first read from which on the element is missing or doubled.
     read: &'a Operation,
 }
 
-/// Adds the examples. They get the headline if the checker's own says no more.
+/// Adds examples of lost and doubled appends. They replace the checker's headline if that says no
+/// more than they do.
 pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
     let mut lists = collect(scene);
     lists.retain(|key, _| scene.examines_key(key));
@@ -91,9 +93,11 @@ fn collect<'a>(scene: &'a Scene<'_>) -> BTreeMap<&'a Value, List<'a>> {
 }
 
 impl<'a> List<'a> {
-    /// An acknowledged element that no later read has, although the last one is not just an old copy.
+    /// Finds an acknowledged element that no later read has, although the last read is not just an
+    /// old copy.
     fn find_lost(&self, scene: &Scene<'_>, key: &'a Value) -> Option<WrongAppend<'a>> {
         let &(last_read, elements) = self.reads.last()?;
+        // If an earlier read extends the last one, the last may just be stale.
         if self
             .reads
             .iter()
@@ -114,6 +118,8 @@ impl<'a> List<'a> {
         let read_time = scene.time_of(last_read);
         let is_final = read_time.start > scene.last_write
             && scene.faults_during(read_time.clone()).next().is_none();
+        // The last read must be known to be current: it comes from the only server after a rest, or
+        // it has an element that was appended later.
         let (element, appends) = self.appends.iter().find(|(element, appends)| {
             let append = appends[0];
             let has_rested = is_final
@@ -154,7 +160,8 @@ impl<'a> List<'a> {
     }
 }
 
-/// `all` has one append for each key. The one that was read soonest has met the fewest faults.
+/// Builds an example from `all`, which has one append for each key. Chooses the append that was
+/// read soonest, since it has met the fewest faults.
 fn example(
     scene: &Scene<'_>,
     anomaly: Anomaly,

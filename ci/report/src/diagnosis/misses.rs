@@ -1,4 +1,6 @@
-//! Decides why reads lack a write. A cause is named only if the history excludes the others.
+//! Decides why reads of a register lack a write. A cause is named only if the history excludes the
+//! others. A *miss* is a write with the reads that lack it, and a *sighting* is a read that
+//! returned it.
 //!
 //! | cause | is excluded if |
 //! |---|---|
@@ -33,37 +35,42 @@ use crate::roles::Role;
 /// The number of nodes whose reads an example lists.
 const READERS_SHOWN: usize = 3;
 
-/// A single loss may uncover the value of an open request by chance.
+/// The fewest returning old values from which a store counts as repeating writes. A single loss may
+/// uncover the value of an open request by chance.
 const REPETITIONS_MIN: usize = 3;
 
-/// Fewer writes may all have been replaced before a lagging read could return them.
+/// The fewest missed writes that count as a sign of loss. Fewer may all have been replaced before a
+/// lagging read could return them.
 const MISSES_MIN: usize = 3;
 
-/// A write must be missing so many times as long as any that came back, since lags vary.
+/// The factor by which a write must be missing longer than any write that came back, since lags
+/// vary.
 const LAG_FACTOR: u64 = 2;
 
 /// The reads that have missed one write.
 pub struct Miss<'r, 'a> {
     pub register: &'r Register<'a>,
     pub write: Write<'a>,
-    /// By invocation, and not empty.
+    /// The reads that missed the write, in the order of their invocations. Never empty.
     pub reads: Vec<Read<'a>>,
     /// The reads that probably returned the write.
     pub sightings: Vec<Read<'a>>,
 }
 
-/// What a store has been seen to do on any key. It may have done so each time.
+/// The misbehaviours that a store has shown on any key. Each of them may also explain any other
+/// miss.
 pub struct Habits {
-    /// A missed write has come back.
+    /// True if a missed write has come back.
     has_stale_reads: bool,
-    /// The longest time in nanoseconds for which every node has lacked such a write.
+    /// The longest time, in nanoseconds, for which every node lacked a write that came back.
     longest_lag: u64,
-    /// Not only a cas has missed a write.
+    /// True if a plain read, and not only a cas, has missed a write.
     has_wrong_reads: bool,
+    /// True if a failed write has taken effect.
     has_effective_failures: bool,
-    /// Several writes were missed, and each of several nodes has missed one.
+    /// True if several writes were missed, and each of several nodes has missed one.
     has_misses_everywhere: bool,
-    /// Several old values came back, and each had an open request.
+    /// True if several old values came back, and each had an open request.
     has_only_repetitions: bool,
 }
 
@@ -101,12 +108,15 @@ impl Habits {
 }
 
 impl<'a> Miss<'_, 'a> {
+    /// Returns the anomalies that this miss proves, at most one of each kind.
     pub fn classify(&self, scene: &Scene<'_>, habits: &Habits) -> Vec<Finding<'a>> {
         if habits.has_only_repetitions && self.looks_like_repetition(scene) {
             return vec![self.finding(Anomaly::AppliedTwice, self.reads[0], Fate::Unseen)];
         }
 
         let mut findings = Vec::from_iter(self.find_loss(scene, habits));
+        // Choose the reads that count as merely stale. With a loss, only those before the last
+        // sighting do.
         let (stale, fate) = match self.survival() {
             _ if findings.is_empty() && self.is_gone_in_the_end(scene) => {
                 (self.split_at_last_sighting().1, Fate::GoneInTheEnd)
@@ -117,7 +127,7 @@ impl<'a> Miss<'_, 'a> {
             None => return findings,
         };
 
-        // The role of the reader is a lead only if the write was there to be read.
+        // The role of the reader is a clue only if the write was there to be read.
         let has_existed =
             fate == Fate::Survived || habits.has_stale_reads && !self.sightings.is_empty();
         for &read in stale {
@@ -139,7 +149,7 @@ impl<'a> Miss<'_, 'a> {
         findings
     }
 
-    /// The value with which the key ends at every node in place of this write, if it does.
+    /// Returns a finding if the key ends with another value in place of this write, at every node.
     pub fn find_lasting_lack(&self, scene: &Scene<'_>, habits: &Habits) -> Option<Finding<'a>> {
         if !self.write.is_acknowledged() || !self.is_gone_in_the_end(scene) {
             return None;
@@ -175,6 +185,8 @@ impl<'a> Miss<'_, 'a> {
         suspects
     }
 
+    /// Returns a finding if the history proves that the write was lost, by the rules in the
+    /// module's header.
     fn find_loss(&self, scene: &Scene<'_>, habits: &Habits) -> Option<Finding<'a>> {
         let reads = self.split_at_last_sighting().1;
         let last_reads = last_by_node(scene, reads);
@@ -211,7 +223,8 @@ impl<'a> Miss<'_, 'a> {
         Some(finding)
     }
 
-    /// Whether a read came after the acknowledgement, and nothing since can have written its value.
+    /// Returns whether a read came after the write's acknowledgement, and nothing since can have
+    /// written the read's value.
     fn has_no_other_source(&self, read: &Read<'_>, habits: &Habits) -> bool {
         self.write.is_acknowledged()
             && end_of(self.write.operation) < read.operation.invoked
@@ -224,8 +237,8 @@ impl<'a> Miss<'_, 'a> {
         last.is_some_and(|it| it.operation.invoked == self.write.operation.invoked)
     }
 
-    /// Whether the last reads lack it at every node that still serves. Without the names of nodes, all of
-    /// them may have gone to one that is behind.
+    /// Returns whether the last reads lack the write at every node that still serves. False if the
+    /// history names no nodes, since all reads may then have gone to one that is behind.
     pub fn is_gone_in_the_end(&self, scene: &Scene<'_>) -> bool {
         let reads = self.split_at_last_sighting().1;
         let invocation_of_last = |reads: &[Read<'_>]| reads.last().map(|it| it.operation.invoked);
@@ -242,7 +255,7 @@ impl<'a> Miss<'_, 'a> {
             .filter(|it| scene.has_rested(it.operation, written));
         let nodes = BTreeSet::from_iter(rested.filter_map(|it| scene.node_of(it.operation)));
 
-        // The leaders of other shards never answer for this key.
+        // With shards, one node is enough: the leaders of other shards never respond for this key.
         let is_final = reads
             .last()
             .is_some_and(|it| scene.has_rested(it.operation, scene.last_write));
@@ -253,7 +266,8 @@ impl<'a> Miss<'_, 'a> {
         !nodes.is_empty() && serving.all(|(node, _)| nodes.contains(node))
     }
 
-    /// Whether one of these reads is neither at a node that may be behind a silent one, nor too early.
+    /// Returns whether lag cannot explain one of these reads. The read must come late enough, at a
+    /// node that cannot be behind one that has stopped serving.
     fn is_beyond_lag(&self, scene: &Scene<'_>, last_reads: &[Read<'a>], habits: &Habits) -> bool {
         let is_current = |read: &Read<'_>| {
             let node = scene.node_of(read.operation).unwrap_or_default();
@@ -265,8 +279,8 @@ impl<'a> Miss<'_, 'a> {
             })
     }
 
-    /// Whether all nodes lacked the write and lag cannot be the reason, or the one that counts lacked it
-    /// after a fault.
+    /// Returns whether a write was lost before it was replaced: either two signs rule out lag, or
+    /// the leader or all nodes lacked it after a fault.
     fn is_gone_until_replaced(
         &self,
         scene: &Scene<'_>,
@@ -282,7 +296,7 @@ impl<'a> Miss<'_, 'a> {
             && scene.node_of(self.write.operation).is_some();
         let has_gone_back = last_reads.iter().any(|it| self.has_gone_back(scene, it));
 
-        // Each of these is unlikely for replicas that lag, and two of them are too much.
+        // Each of these signs is unlikely for replicas that only lag, and two of them rule lag out.
         let signs = [
             is_everywhere && last_reads.len() > 1,
             has_gone_back,
@@ -298,7 +312,7 @@ impl<'a> Miss<'_, 'a> {
             && scene.faults_during(written..missed).next().is_some()
     }
 
-    /// The time for which every node has lacked the write before it came back.
+    /// Returns the time for which every node lacked the write before it came back.
     fn lag_of_all_nodes(&self, scene: &Scene<'_>) -> u64 {
         let last_reads = last_by_node(scene, self.split_at_last_sighting().0);
         match last_reads.first() {
@@ -307,6 +321,7 @@ impl<'a> Miss<'_, 'a> {
         }
     }
 
+    /// Returns the nanoseconds from the end of the write until the start of a read.
     fn age_at(&self, scene: &Scene<'_>, read: &Read<'_>) -> u64 {
         scene
             .time_of(read.operation)
@@ -314,7 +329,8 @@ impl<'a> Miss<'_, 'a> {
             .saturating_sub(scene.time_of(self.write.operation).end)
     }
 
-    /// Unless failed writes are known to take effect, only one in the meantime counts.
+    /// Returns whether a failed write may be the source of a read's value. Unless failed writes are
+    /// known to take effect, only one that ended after the missed write began counts.
     fn may_be_failed_write(&self, read: &Read<'_>, habits: &Habits) -> bool {
         let failed = self.register.failed_source_of(read);
         failed.is_some_and(|it| {
@@ -327,8 +343,8 @@ impl<'a> Miss<'_, 'a> {
             .has_open_request(read, self.write.operation.invoked)
     }
 
-    /// Whether the old value came back while its client still waited, at a node that was not merely behind:
-    /// it leads, or has returned the newer value before.
+    /// Returns whether the old value came back after its client had still been waiting, at a node
+    /// that was not merely behind: the node leads, or has returned the newer value before.
     fn looks_like_repetition(&self, scene: &Scene<'_>) -> bool {
         let read = &self.reads[0];
         let request_end = self
@@ -344,7 +360,7 @@ impl<'a> Miss<'_, 'a> {
             && (self.has_gone_back(scene, read) || is_at_leader(scene, read))
     }
 
-    /// Whether the node of a read had returned the write before.
+    /// Returns whether the node of a read had returned the write before.
     fn has_gone_back(&self, scene: &Scene<'_>, read: &Read<'_>) -> bool {
         let node = scene.node_of(read.operation);
         let mut earlier = self
@@ -354,13 +370,15 @@ impl<'a> Miss<'_, 'a> {
         node.is_some() && earlier.any(|it| scene.node_of(it.operation) == node)
     }
 
-    /// The first read that returned the write after one had missed it.
+    /// Returns the first read that returned the write after another had missed it.
     fn survival(&self) -> Option<&Read<'a>> {
         self.sightings
             .iter()
             .find(|it| it.operation.invoked > end_of(self.reads[0].operation))
     }
 
+    /// Splits the reads that missed the write into those that ended before its last sighting, and
+    /// the rest.
     fn split_at_last_sighting(&self) -> (&[Read<'a>], &[Read<'a>]) {
         let seen = self.sightings.last().map_or(0, |it| it.operation.invoked);
         let before = self
@@ -377,7 +395,8 @@ impl<'a> Miss<'_, 'a> {
             evidence.extend(proof_of(&source, self.write.operation.invoked));
         }
 
-        // The next sighting shows that the write was kept, and else the last one shows until when.
+        // The next sighting shows that the write was kept. Without one, the last sighting shows
+        // until when it existed.
         let next = self
             .sightings
             .iter()

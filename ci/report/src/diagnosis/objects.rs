@@ -11,11 +11,12 @@ use super::{NO_ORDER, with_details, with_sentence};
 use crate::anomaly::Anomaly;
 use crate::failure::Failure;
 
-/// Enough for a transaction of etcd's tests, or for a store with ten short keys.
+/// The most characters shown of a value of etcd's tests: enough for a transaction, or for a store
+/// with ten short keys.
 const ETCD_VALUE_MAX: usize = 500;
 
-/// Spells out the refuted request of etcd's robustness tests. A witness shortens long values, and
-/// so hides its conditions and revisions.
+/// Spells out the refuted request of etcd's robustness tests. The usual counterexample shortens
+/// long values, and so hides the request's conditions and revisions.
 pub fn explain_etcd(witness: &Witness) -> Option<Failure> {
     let refuted = witness.refuted.as_ref()?;
     let request = format!("{} {}", refuted.f, clip(&refuted.value));
@@ -73,6 +74,7 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
         ));
     }
     match witness.spec {
+        // Registers are classified elsewhere.
         Spec::Register | Spec::CasRegister | Spec::Kv => None,
         _ if witness.never_written => {
             let whose = other_key_hint(all, refuted, answer, names);
@@ -92,6 +94,7 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
                 .iter()
                 .filter(is_taken)
                 .filter(|it| it.argument == Value::Null);
+            // The value was taken out more often than it can have been put in.
             let is_twice = taken.count() > on_key.iter().filter(may_be_put).count();
             is_twice.then(|| {
                 with_details(
@@ -139,7 +142,8 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
     }
 }
 
-/// Where the value of an answer was written instead, if only one operation did that.
+/// Returns a clause that names the other key to which a response's value was written, if only one
+/// operation wrote it. Otherwise returns an empty string.
 pub fn other_key_hint(
     all: &[Operation],
     refuted: &Operation,
@@ -158,8 +162,8 @@ pub fn other_key_hint(
     }
 }
 
-/// A read of a counter that is only incremented returned less than had been done for certain, or
-/// more than can have been.
+/// Explains a read of a counter that is only incremented, if it returned less than the completed
+/// increments, or more than those that had begun.
 fn explain_count(on_key: &[&Operation], read: &Operation, counter: &str) -> Option<Failure> {
     let Outcome::Ok(Value::Int(found)) = read.outcome else {
         return None;
@@ -196,7 +200,8 @@ fn is_acquired(operation: &Operation) -> bool {
         && matches!(&operation.outcome, Outcome::Ok(answer) if *answer != Value::Bool(false))
 }
 
-/// The process that held a lock while another one acquired it, and had not begun to release it.
+/// Returns the process that held a lock while `second` acquired it, and had not begun to release
+/// it.
 fn lock_holder(
     on_key: &[&Operation],
     second: &Operation,
@@ -217,7 +222,7 @@ fn lock_holder(
     (is_acquired(second) && !on_key.iter().any(may_free)).then_some(first.process)
 }
 
-/// An element that was added, never removed, and is missing from a read.
+/// Returns an element that was added, never removed, and is missing from a read.
 fn missing_element<'a>(on_key: &[&'a Operation], read: &Operation) -> Option<&'a Value> {
     let listed: BTreeSet<&Value> = match &read.outcome {
         Outcome::Ok(Value::List(all)) if read.f == "read" => all.iter().collect(),

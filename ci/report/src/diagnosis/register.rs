@@ -1,4 +1,5 @@
-//! The operations on one register, with the writes from which each read can have its value.
+//! Indexes the operations on one register, to find the writes from which each read can have its
+//! value.
 //!
 //! This needs no search. A read is stale if every write of its value had taken effect before another
 //! write began, and that one took effect before the read began.
@@ -9,22 +10,26 @@ use tribunal_histories::{Nil, Operation, Outcome, Value};
 
 use super::scene::is_read;
 
-/// The index of the event by which a write of unknown outcome has taken effect.
+/// The event index that means "never": a write of unknown outcome has no event by which it must
+/// have taken effect.
 const NEVER: u64 = u64::MAX;
 
 pub struct Register<'a> {
     pub initial: &'a Value,
-    /// Those that have not failed, by invocation.
+    /// The writes that have not failed, in the order of their invocations.
     pub writes: Vec<Write<'a>>,
-    /// By invocation. A successful cas is both a read and a write.
+    /// The reads, in the order of their invocations. A successful cas is both a read and a write.
     pub reads: Vec<Read<'a>>,
-    /// The failed writes of each value: of those that had begun by some event, the last to end.
+    /// The failed writes of each value. Each entry has an invocation, and the last write to end
+    /// among those that had begun by then.
     failed_writes: BTreeMap<&'a Value, Vec<(u64, &'a Operation)>>,
-    /// The writes of each value: of those that had begun by some event, the last to take effect.
+    /// The writes of each value. For any event, gives the last to take effect among those that had
+    /// begun by then.
     sources: BTreeMap<&'a Value, RunningMax>,
-    /// The same by the ends of their requests.
+    /// Like `sources`, but gives the write whose request stayed open longest.
     requests: BTreeMap<&'a Value, RunningMax>,
-    /// Of the writes that had taken effect by some event, the last to begin.
+    /// For any event, gives the last write to begin among those that had taken effect by then.
+    /// `acknowledged` does the same for acknowledged writes.
     effective: RunningMax,
     acknowledged: RunningMax,
 }
@@ -33,7 +38,8 @@ pub struct Register<'a> {
 pub struct Write<'a> {
     pub operation: &'a Operation,
     pub value: &'a Value,
-    /// The first operation whose end shows that it took effect: itself, or a read of its value.
+    /// The first operation whose end shows that the write took effect: the write itself, or a read
+    /// of its value.
     pub shown_by: Option<&'a Operation>,
 }
 
@@ -48,7 +54,8 @@ pub enum Misread<'a> {
     Unwritten,
     Failed(&'a Operation),
     Future(&'a Operation),
-    /// It has missed the write at this position, which is an acknowledged one if it missed any.
+    /// The read has missed the write at this position. If it missed any acknowledged write, this is
+    /// one.
     Stale(usize),
 }
 
@@ -87,7 +94,7 @@ impl Write<'_> {
         self.shown_by.map_or(NEVER, end_of)
     }
 
-    /// Until this event, a retry may apply it again.
+    /// Returns the event until which a retry may apply the write again.
     fn open_until(&self) -> u64 {
         if self.is_acknowledged() {
             end_of(self.operation)
@@ -102,7 +109,8 @@ impl Write<'_> {
 }
 
 impl<'a> Register<'a> {
-    /// `None` if an operation, such as an append, does not name the value that it leaves.
+    /// Indexes the operations. Returns `None` if one of them, such as an append, does not name the
+    /// value that it leaves.
     pub fn new(
         operations: &[&'a Operation],
         initial: &'a Value,
@@ -124,7 +132,8 @@ impl<'a> Register<'a> {
         }
         register.reads.retain(|read| is_examined(read.operation));
 
-        // Reads show earlier times by which writes took effect, and these change the ranks.
+        // Index the sources twice. Reads show earlier times by which writes took effect, and these
+        // change the ranks.
         register.index_sources();
         register.date_writes_by_reads();
         register.index_sources();
@@ -144,6 +153,8 @@ impl<'a> Register<'a> {
         };
 
         let is_refused = operation.f == "cas" && response == Some(&Value::Bool(false));
+        // The value that the operation found in the register, and the value that it tried to leave
+        // there.
         let (found, left) = match (operation.f.as_str(), &operation.argument) {
             ("read" | "get", _) if nil == Nil::Unknown && response == Some(&Value::Null) => {
                 (None, None)
@@ -198,8 +209,10 @@ impl<'a> Register<'a> {
         }
     }
 
+    /// Uses reads to show that writes took effect earlier than their ends. Only a read with one
+    /// possible source counts.
     fn date_writes_by_reads(&mut self) {
-        // A cas may have ignored its condition, so it dates nothing.
+        // A cas may have ignored its condition, so it proves no time.
         for read in self.reads.iter().filter(|it| is_read(it.operation)) {
             if self.has_one_source(read)
                 && let Some(position) = self.source_position(read)
@@ -229,26 +242,28 @@ impl<'a> Register<'a> {
         self.sources.get(read.value)?.before(end_of(read.operation))
     }
 
-    /// The latest write that a read can have returned.
+    /// Returns the latest write that a read can have returned.
     pub fn source_of(&self, read: &Read<'_>) -> Option<Write<'a>> {
         Some(self.writes[self.source_position(read)?])
     }
 
-    /// Whether a request to write a read's value may have been under way between this event and the read.
+    /// Returns whether a request to write a read's value may have been under way between this event
+    /// and the read.
     pub fn has_open_request(&self, read: &Read<'_>, event: u64) -> bool {
         let of_value = self.requests.get(read.value);
         let last = of_value.and_then(|it| it.before(end_of(read.operation)));
         last.is_some_and(|position| self.writes[position].open_until() > event)
     }
 
-    /// Whether a single write, or only the initial value, can explain the value of a read.
+    /// Returns whether a single write, or only the initial value, can explain the value of a read.
     pub fn has_one_source(&self, read: &Read<'_>) -> bool {
         let of_value = self.sources.get(read.value);
         let writes = of_value.map_or(0, |it| it.count_before(end_of(read.operation)));
         writes + usize::from(read.value == self.initial) == 1
     }
 
-    /// `None` does not mean that the read is right.
+    /// Returns the reason why a read is wrong in any order. `None` does not mean that the read is
+    /// right.
     pub fn refute(&self, read: &Read<'_>) -> Option<Misread<'a>> {
         let source = self.source_of(read);
         if source.is_none() && read.value != self.initial {
@@ -267,7 +282,7 @@ impl<'a> Register<'a> {
             .map(Misread::Stale)
     }
 
-    /// The last failed write of a read's value that had begun by the end of the read.
+    /// Returns the last failed write of a read's value that had begun by the end of the read.
     pub fn failed_source_of(&self, read: &Read<'_>) -> Option<&'a Operation> {
         let failed = self.failed_writes.get(read.value)?;
         let begun = failed.partition_point(|(invoked, _)| *invoked < end_of(read.operation));

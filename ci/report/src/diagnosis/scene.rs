@@ -14,18 +14,21 @@ use crate::trail::{Span, TimedFault, span_of};
 
 const NS_PER_MS: u64 = 1_000_000;
 
+/// A history, indexed for the questions of a diagnosis: which nodes serve, and which faults and
+/// roles applied when.
 pub struct Scene<'a> {
     pub history: &'a History,
     pub names: ClientNames<'a>,
-    /// By invocation.
+    /// The operations, in the order of their invocations.
     pub operations: Vec<Operation>,
-    /// By their beginnings.
+    /// The faults, in the order of their beginnings.
     pub faults: Vec<TimedFault>,
-    /// For each of them, the last end of the faults up to it.
+    /// For each fault, the latest end of any fault up to it. This allows a binary search by time.
     healed_by: Vec<u64>,
     /// The nodes that have served an operation, each with `false` if it has refused reads since.
     pub servers: BTreeMap<&'a str, bool>,
-    /// For each of them, the invocation of its last success, and that of its last acknowledged write.
+    /// For each serving node, the invocation of its last success, and that of its last acknowledged
+    /// write.
     last_successes: BTreeMap<&'a str, u64>,
     last_writes: BTreeMap<&'a str, u64>,
     /// The time at which the last operation other than a read ended.
@@ -128,7 +131,7 @@ impl<'a> Scene<'a> {
         self.scope.is_none_or(|scope| scope.keys.contains(key))
     }
 
-    /// Whether a read has returned a value that can be right or wrong.
+    /// Returns whether a read has returned a value that can be right or wrong.
     pub fn is_telling(&self, read: &Operation) -> bool {
         let Outcome::Ok(value) = &read.outcome else {
             return false;
@@ -141,7 +144,7 @@ impl<'a> Scene<'a> {
             .is_none_or(|it| !it.background.contains(&read.invoked))
     }
 
-    /// Those of these keys that are plain registers.
+    /// Returns the registers among these keys.
     pub fn registers(&self, keys: &BTreeSet<Option<&Value>>) -> Vec<Register<'_>> {
         let mut by_key: BTreeMap<_, Vec<&Operation>> = BTreeMap::new();
         for operation in self
@@ -158,21 +161,22 @@ impl<'a> Scene<'a> {
             .collect()
     }
 
-    /// The node that responded. After a redirect, that is not the one that was asked.
+    /// Returns the node that responded. After a redirect, that is not the node that was asked.
     pub fn node_of(&self, operation: &Operation) -> Option<&'a str> {
         let mut events = operation.completed.into_iter().chain([operation.invoked]);
         events.find_map(|index| self.event(index)?.node.as_deref())
     }
 
-    /// Whether the nodes that have stopped serving cannot be ahead of this one: it has acknowledged a write
-    /// since.
+    /// Returns whether this node has acknowledged a write since the last success of each node that
+    /// stopped serving. Those nodes then cannot be ahead of it.
     pub fn has_taken_over(&self, node: &str) -> bool {
         let mut retired = self.servers.iter().filter(|(_, serves)| !**serves);
         retired.all(|(other, _)| self.last_writes.get(node) > self.last_successes.get(other))
     }
 
-    /// Whether a fault of another tool may be in place. Only their names say when these end, so a read must
-    /// follow all of them, and the last one must have an end.
+    /// Returns whether a fault of another tool may be in place during a read. Only the names of
+    /// such faults say when they end, so the read must follow all of them, and the last one must
+    /// have an end.
     pub fn may_be_under_fault(&self, read: &Operation) -> bool {
         let Some(last) = self.faults.last().filter(|it| it.id.is_none()) else {
             return false;
@@ -204,7 +208,8 @@ impl<'a> Scene<'a> {
         begun.filter(move |it| it.time.end >= time.start)
     }
 
-    /// Whether a node has had the time to catch up before a read: since `written`, and since any fault.
+    /// Returns whether a node has had the time to catch up before a read: since `written`, and
+    /// since any fault.
     pub fn has_rested(&self, read: &Operation, written: u64) -> bool {
         let time = self.time_of(read);
         let rest = time.start.saturating_sub(CATCH_UP_TIME.as_nanos() as u64)..time.end;

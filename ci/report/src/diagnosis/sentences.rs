@@ -16,10 +16,11 @@ use super::scene::{Scene, is_read};
 use crate::anomaly::Anomaly;
 use crate::trail::Span;
 
-/// Fewer lost writes have something in common by chance.
+/// The fewest lost writes in which a pattern is reported. Fewer have something in common by chance.
 const PATTERN_MIN: usize = 4;
 
-/// A write of a long run may be read only after thousands of crashes.
+/// The most crashes that are counted after one write. A write of a long run may be read only after
+/// thousands of them.
 const CRASHES_COUNTED: usize = 100;
 
 pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
@@ -66,7 +67,7 @@ pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     )
 }
 
-/// The sentence has a space before it.
+/// Returns a sentence about the possible causes, with a space before it. Empty if there are none.
 fn describe_suspects(finding: &Finding<'_>) -> String {
     let value = brief(finding.read.value);
     let mut causes = Vec::from_iter(finding.suspects.iter().map(|suspect| match suspect {
@@ -125,7 +126,7 @@ pub fn name_key(key: Option<&Value>) -> String {
     key.map_or_else(|| "the key".to_owned(), |key| format!("key {}", brief(key)))
 }
 
-/// The part of a proof that no listed operation shows: the absence of other writes.
+/// Describes the part of a proof that no listed operation shows: the absence of other writes.
 pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
     let value = brief(finding.read.value);
     Some(match finding.cause {
@@ -147,7 +148,8 @@ pub fn describe_premise(finding: &Finding<'_>) -> Option<String> {
     })
 }
 
-/// Says what all lost writes have in common: their operation, and the crashes that followed them.
+/// Describes what all lost writes have in common: their operation, and the crashes that followed
+/// them.
 pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<String> {
     let mut names = BTreeSet::new();
     let mut times = Vec::new();
@@ -165,6 +167,7 @@ pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<Stri
         return sentences;
     }
     if let [name] = Vec::from_iter(names)[..]
+        // The name says nothing if all writes have it.
         && scene
             .operations
             .iter()
@@ -176,7 +179,8 @@ pub fn describe_losses(scene: &Scene<'_>, findings: &[&Finding<'_>]) -> Vec<Stri
     sentences
 }
 
-/// `None` unless each of these times has a crash. They last from a write until the read that missed it.
+/// Describes the crashes between lost writes and the reads that missed them, whose spans are
+/// `times`. Returns `None` unless each span has a crash.
 fn describe_crashes(scene: &Scene<'_>, times: &[Span]) -> Option<String> {
     let mut fewest = usize::MAX;
     let mut oldest_ns = 0;

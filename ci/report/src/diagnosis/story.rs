@@ -1,6 +1,7 @@
 //! The story of a key: the last read that was right, every write since then, and the first wrong read.
 //!
-//! A proof needs less. But the cause is often a write that it can do without, such as one that timed out.
+//! A proof needs fewer operations. But the cause is often a write that the proof can do without,
+//! such as one that timed out.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,7 @@ use super::timeline;
 use crate::counterexample::{Landmark, Step};
 use crate::trail::Trail;
 
-/// The operations of a proof against `wrong`, within the story of its register.
+/// Returns the steps of a proof against the read `wrong`, together with the story of its register.
 pub fn steps(
     scene: &Scene<'_>,
     proof: &[&Operation],
@@ -23,7 +24,7 @@ pub fn steps(
     let (mut reads, mut writes): (Vec<_>, Vec<_>) = on_key.partition(|it| is_read(it));
     reads.retain(|it| scene.is_telling(it));
 
-    // Of two replicas that differ, it is not always the later one that is wrong.
+    // Of two replicas that differ, the later read is not always the wrong one.
     let misreads = find_misreads(scene, wrong);
     let is_misread = |read: &Operation| misreads.contains(&read.invoked);
     let in_proof = proof.iter().copied().filter(|it| is_misread(it));
@@ -43,7 +44,8 @@ pub fn steps(
         .filter(|it| (since..wrong.invoked).contains(&it.invoked));
     let first_wrong = later.find(|it| is_misread(it)).unwrap_or(wrong);
 
-    // A write that timed out before that read may still be pending. Those since the proof begins count.
+    // A write that timed out before the last right read may still be pending. Include those since
+    // the beginning of the proof.
     let proof_began = proof.iter().map(|it| it.invoked).fold(since, u64::min);
     writes.retain(|write| {
         let from = if write.outcome == Outcome::Info {
@@ -66,7 +68,7 @@ pub fn steps(
     steps
 }
 
-/// The invocations of the reads of that key which are wrong in any order.
+/// Returns the invocations of the reads of `wrong`'s key that are wrong in any order.
 fn find_misreads(scene: &Scene<'_>, wrong: &Operation) -> BTreeSet<u64> {
     let mut misreads = BTreeSet::new();
     for register in scene.registers(&[wrong.key.as_ref()].into()) {

@@ -1,4 +1,4 @@
-//! The sentence about each kind of object.
+//! Tests the sentence about each kind of object.
 
 use serde_json::{Value as Json, json};
 use tribunal_checker::Spec;
@@ -7,11 +7,11 @@ use tribunal_histories::Header;
 
 use super::*;
 
-/// The only process that uses another key than 3.
+/// The only process that uses a key other than 3.
 const OF_KEY_4: u64 = 44;
 
-/// The sentence about a history, of which each line is an event: process, kind,
-/// operation and value.
+/// Returns the sentence about a history. Each of `events` has a process, a kind, an operation and a
+/// value.
 fn said(workload: &str, checker: Checker, events: &[(u64, &str, &str, &str)]) -> String {
     let mut text =
         format!("{{\"format\":\"tribunal-history\",\"version\":1,\"workload\":\"{workload}\"}}\n");
@@ -33,7 +33,7 @@ fn of_register(events: &[(u64, &str, &str, &str)]) -> String {
     said("register", Checker::Order(Spec::CasRegister), events)
 }
 
-/// An operation that nothing overlaps.
+/// Returns the events of an operation that nothing overlaps.
 fn alone<'a>(f: &'a str, value: &'a str, answer: &'a str) -> [(u64, &'a str, &'a str, &'a str); 2] {
     [(0, "invoke", f, value), (0, "ok", f, answer)]
 }
@@ -47,7 +47,7 @@ fn what_a_read_returned_is_called_stale_only_if_it_was_replaced() {
         "A stale read: key 3 held 7 before the read began, and the read returned 5. The cause may be a \
          replica that is behind, or data loss."
     );
-    // Somebody else may have written meanwhile.
+    // Another client may have written meanwhile.
     let open = [(1, "invoke", "write", "9")];
     assert_eq!(
         of_register(&[&five[..], &open, &seven, &read].concat()),
@@ -84,7 +84,7 @@ fn a_value_of_another_key_is_named_with_that_key() {
         of_register(&[other, read].concat()),
         "A value that nobody wrote to its key: a read of key 3 returned 5, which process 44 put under key 4."
     );
-    // Nobody knows which of them it was.
+    // With two such writes, it is unknown which one was read.
     assert_eq!(
         of_register(&[other, other, read].concat()),
         "A value that nobody wrote to its key: a read of key 3 returned 5."
@@ -104,7 +104,7 @@ fn a_lock_has_two_holders_only_if_none_may_have_released_it() {
         text(&[got(1, "1"), got(2, "2")].concat()),
         "Two clients hold lock 3 at once: process 1 had it when process 2 got it."
     );
-    // What is wrong here is that the token is smaller.
+    // The mistake here is that the token is smaller.
     let freed = [
         (1, "invoke", "release", "null"),
         (1, "ok", "release", "null"),

@@ -11,21 +11,22 @@ use crate::circumstances::cut;
 use crate::counterexample::Step;
 use crate::trail::{TimedFault, Trail};
 
-/// More faults would hide the operations.
+/// The most faults in a counterexample. More would hide the operations.
 const FAULTS_SHOWN: usize = 3;
 
-/// With these, an operation still fits next to its time, client and node.
+/// The most characters of an error and of a list. With these, an operation still fits next to its
+/// time, client and node.
 const ERROR_LENGTH_MAX: usize = 60;
 const LIST_LENGTH_MAX: usize = 60;
 
-/// An operation that has waited so long during a fault has probably met a timeout inside the system.
+/// The wait during a fault after which an operation has probably met a timeout inside the system.
 const LONG_WAIT_NS: u64 = 1_000_000_000;
 
 pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>) -> Vec<Step> {
     steps_with_context(scene, operations, &[], trail)
 }
 
-/// The operations of a proof, among others that the terminal may fold.
+/// Returns the steps of a proof, among steps of `context` that the terminal may fold.
 pub fn steps_with_context(
     scene: &Scene<'_>,
     proof: &[&Operation],
@@ -67,7 +68,7 @@ fn choose_faults(scene: &Scene<'_>, trail: &Trail, operations: &[Step]) -> Vec<T
             .map(|it| it.fault),
     );
 
-    // One that had just been healed matters if there is no other.
+    // A fault that had just been healed is shown only if there is no other.
     let is_within = |fault: &TimedFault| fault.time.end >= trail.window.start;
     if faults.iter().any(is_within) {
         faults.retain(is_within);
@@ -77,6 +78,7 @@ fn choose_faults(scene: &Scene<'_>, trail: &Trail, operations: &[Step]) -> Vec<T
         let until = operation.until_ns.unwrap_or(0).min(fault.time.end);
         until.saturating_sub(operation.from_ns.max(fault.time.start)) >= LONG_WAIT_NS
     };
+    // Faults that held up an operation of the proof come first.
     faults.sort_by_key(|fault| {
         !operations
             .iter()
@@ -103,7 +105,7 @@ fn operation_step(scene: &Scene<'_>, operation: &Operation) -> Step {
     }
 }
 
-/// The records of another tool's fault, by their times.
+/// Finds the place of another tool's fault in the original file, by the times of its records.
 fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
     if !history.is_imported() || fault.time.start == 0 {
         return None;
@@ -134,12 +136,12 @@ fn fault_step(scene: &Scene<'_>, fault: &TimedFault) -> Step {
     }
 }
 
-/// `write 5`, `read -> 5` or `cas [1,2] failed (no leader)`.
+/// Describes an operation: `write 5`, `read -> 5` or `cas [1,2] failed (no leader)`.
 fn describe_operation(scene: &Scene<'_>, operation: &Operation) -> String {
     let (f, argument) = (&operation.f, &operation.argument);
     let call = match argument {
         Value::Null => f.clone(),
-        // The checker has listed its steps.
+        // The checker has already listed the transaction's steps.
         _ if f == TXN => f.clone(),
         _ => format!("{f} {}", show(argument)),
     };
@@ -155,6 +157,7 @@ fn describe_operation(scene: &Scene<'_>, operation: &Operation) -> String {
         Outcome::Ok(Value::Null) if objects::LEASE.contains(&f.as_str()) && !is_read(operation) => {
             call
         }
+        // Leave out a response that only repeats the argument, or is nil.
         Outcome::Ok(response)
             if *argument != Value::Null && [argument, &Value::Null].contains(&response) =>
         {

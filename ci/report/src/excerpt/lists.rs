@@ -1,5 +1,5 @@
-//! The excerpt of a history of transactions: those of the witness, and those on lists that may have lost
-//! or repeated an element.
+//! The excerpt of a history of transactions: the transactions of the counterexample, and those on
+//! lists that may have lost or repeated an element.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -15,16 +15,18 @@ use tribunal_histories::transactions::{
 use super::{Excerpt, Scope};
 use crate::witness::WitnessFields;
 
-/// As events, this many take about as long as the check of a hundred thousand.
+/// The number of transactions that an excerpt has room for. As events, they take about as long as
+/// the check of a hundred thousand.
 const TRANSACTIONS_MAX: usize = 5_000;
 
-/// One loss is worth more than that. As events, the reads of a list with this many steps take gigabytes.
+/// The most steps on the first suspect list. It gets more room, since one loss is worth finding. As
+/// events, the reads of a list with this many steps take gigabytes.
 const FIRST_LIST_MAX: usize = 20_000;
 
-/// This many others, spread over the history, show which nodes have served.
+/// The number of further transactions, spread over the history, that show which nodes have served.
 const SAMPLES: usize = 200;
 
-/// `file` was read from `path`.
+/// Returns the excerpt for a counterexample. `file` was read from `path`.
 pub fn of_transactions(
     file: &TransactionFile,
     path: &Path,
@@ -53,7 +55,7 @@ pub fn of_transactions(
     }
     kept.extend(numbers.clone().rev().step_by(numbers.len() / SAMPLES));
 
-    // A read is final only after the last write.
+    // Keep the last writer, since a read is final only after the last write.
     let writers = numbers.filter(|&txn| all.micros_of(txn).any(|place| all.is_write(place)));
     kept.extend(writers.max_by_key(|&number| {
         let txn = &all.txns[number as usize];
@@ -96,10 +98,11 @@ fn choose_lists(all: &Transactions, scope: &mut Scope) -> Vec<bool> {
     is_chosen
 }
 
-/// The keys whose last read has an element twice, or lacks one that was acknowledged before.
+/// Returns the keys whose last read has an element twice, or lacks one that was acknowledged
+/// before.
 fn suspect_lists(all: &Transactions) -> BTreeSet<usize> {
     let mut suspects = BTreeSet::new();
-    // The invocation of each, and its elements in ascending order.
+    // For each key, the invocation of its last read, and that read's elements in ascending order.
     let mut last_reads: Vec<Option<(u64, Vec<Atom>)>> = vec![None; all.keys.len()];
 
     let committed = all
@@ -107,6 +110,7 @@ fn suspect_lists(all: &Transactions) -> BTreeSet<usize> {
         .iter()
         .enumerate()
         .filter(|(_, txn)| txn.fate == TxnOutcome::Committed);
+    // Go backwards, so that the first read found on a key is its last.
     for (number, txn) in committed.rev() {
         for place in all.micros_of(number as u32).rev() {
             let key = key_of(all, place);

@@ -12,17 +12,18 @@ use tribunal_histories::{Kind, PackedHistory, Pair, Value};
 use super::{Excerpt, Scope};
 use crate::witness::named_by;
 
-/// A usual run has fewer operations, so nothing of it is left out.
+/// The most operations of a history that is kept whole. A usual run has fewer.
 const WHOLE_MAX: usize = 100_000;
 
-/// A longer history gets this many for the key of its witness, and again for its other failing keys. They
-/// cost little next to its check.
+/// The operations that a longer history keeps for the key of its counterexample, and again for its
+/// other failing keys. They cost little compared with the check.
 const OPERATIONS_MAX: usize = 20_000;
 
 /// The memory of an operation as two events, and in the indices of a diagnosis.
 const BYTES_PER_OPERATION: usize = 1_000;
 
-/// `failing_keys` are all that have no order. The excerpt takes at most about `memory` bytes.
+/// Returns the excerpt for a counterexample, in at most about `memory` bytes. `failing_keys` are
+/// all keys that have no order.
 pub fn of_registers(
     packed: &PackedHistory,
     witness: &Witness,
@@ -107,7 +108,8 @@ fn written_by<'a>(event: &'a EventView<'_>) -> &'a Value {
     }
 }
 
-/// Marks as many failing keys as fit. A lost write is the worst finding, so its suspects come first.
+/// Marks as many failing keys as fit. A lost write is the worst finding, so keys that may have one
+/// come first.
 fn choose_other_keys(
     packed: &PackedHistory,
     failing_keys: &[Value],
@@ -141,7 +143,8 @@ fn choose_other_keys(
     is_chosen
 }
 
-/// A value that nobody wrote to its key may belong to another. Two writes of it show that it is no clue.
+/// Returns the writes to other keys of a value that was read, but never written to its own key. Two
+/// writes are enough to show that the value is no clue.
 fn misplaced_writes(packed: &PackedHistory, witness: &Witness) -> Option<Vec<Pair>> {
     let refuted = witness.refuted.as_ref().filter(|_| witness.never_written)?;
     let pairs = packed.pairs().iter().copied();
@@ -160,8 +163,8 @@ fn end_of(pair: Pair) -> u32 {
     pair.completed.unwrap_or(pair.invoked)
 }
 
-/// The operations that show which nodes still serve, and when the writes ended: for each node, name and
-/// outcome, the last to begin and the last to end.
+/// Returns the operations that show which nodes still serve, and when the writes ended: for each
+/// node, name and outcome, the last to begin and the last to end.
 fn last_of_each_node(packed: &PackedHistory) -> Vec<Pair> {
     let mut last = FxHashMap::default();
     for &pair in packed.pairs() {
@@ -187,13 +190,14 @@ struct LongKey<'a> {
     pairs: &'a [Pair],
     /// The number of operations that had begun when the violation was complete.
     begun: usize,
-    /// The operations that are kept: those around the violation, and the last ones.
+    /// The ranges of operations that are kept: those around the violation, and the last ones.
     stretches: Vec<Range<usize>>,
 }
 
 impl<'a> LongKey<'a> {
     fn new(packed: &'a PackedHistory, pairs: &'a [Pair], witness: &Witness, room: usize) -> Self {
         let begun = pairs.partition_point(|it| packed.index(it.invoked) <= witness.prefix.last);
+        // A third of the room each: before the violation, after it, and at the end.
         let third = room / 3;
         let mut stretches = vec![
             begun.saturating_sub(third)..begun + third,
@@ -256,9 +260,9 @@ impl<'a> LongKey<'a> {
         kept
     }
 
-    /// At least the values that the operations in the stretches have found.
+    /// Returns a superset of the values that the operations in the stretches have found.
     fn values_read(&self) -> FxHashSet<Value> {
-        // A delete writes the first, and a read of nil may stand for the second.
+        // A delete writes nil, and a read of nil may stand for the initial value.
         let mut values =
             FxHashSet::from_iter([Value::Null, self.packed.outline.header.initial.clone()]);
         for &pair in self.stretches.iter().flat_map(|it| &self.pairs[it.clone()]) {
@@ -269,8 +273,9 @@ impl<'a> LongKey<'a> {
         values
     }
 
-    /// For each name and outcome, the last two writes of each value that was read, and of any other. A
-    /// diagnosis asks for the latest source of a value, and whether there is another.
+    /// Returns the writes of a gap that a diagnosis needs: for each name and outcome, the last two
+    /// of each value that was read, and of all other values together. A diagnosis asks for the
+    /// latest source of a value, and whether there is another.
     fn last_writes(&self, gap: Range<usize>, read: &FxHashSet<Value>) -> Vec<Pair> {
         let mut last = FxHashMap::default();
         for &pair in &self.pairs[gap] {

@@ -1,4 +1,4 @@
-//! An excerpt leads to the diagnosis of the whole history.
+//! Tests that an excerpt leads to the same diagnosis as the whole history.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -12,7 +12,8 @@ use tribunal_histories::{Event, Header, Kind, PackedHistory, Process, ReadOption
 use super::*;
 use crate::diagnosis::{Context, diagnose};
 
-/// Enough for 60 operations on the key of the witness, and 60 on others.
+/// The memory for an excerpt: enough for 60 operations on the key of the counterexample, and 60 on
+/// others.
 const MEMORY: usize = 120_000;
 
 fn save_and_check(history: &History, checker: Checker) -> (NamedTempFile, CheckerReport) {
