@@ -1,4 +1,4 @@
-//! How many lines a second are recorded, and read in each notation:
+//! Measures how many lines per second are recorded, and read in each notation:
 //! `cargo bench -p tribunal-histories`.
 
 use std::fs::File;

@@ -1,6 +1,7 @@
 //! Parses dates and times in logs and tables, such as `2026-12-20T03:14:51.216905Z`.
 
-/// The date and time at the beginning of a text, in microseconds since 1970. UTC is the default.
+/// Parses the date and time at the beginning of a text, into microseconds since 1970. UTC is the
+/// default.
 pub fn parse_datetime(text: &str) -> Option<u64> {
     let (date, rest) = text.split_once(['T', ' '])?;
     let [year, month, day] = three_numbers(date, '-')?;
@@ -8,6 +9,7 @@ pub fn parse_datetime(text: &str) -> Option<u64> {
     let rest = &rest[8..];
     let digits = rest.strip_prefix(['.', ',']).unwrap_or_default();
     let digits = &digits[..digits.bytes().take_while(u8::is_ascii_digit).count()];
+    // Pad or cut the fraction to six digits.
     let micros: i64 = format!("{digits:0<6.6}").parse().ok()?;
     let zone = match digits {
         "" => rest,
@@ -17,8 +19,8 @@ pub fn parse_datetime(text: &str) -> Option<u64> {
     u64::try_from((seconds - utc_offset(zone)) * 1_000_000 + micros).ok()
 }
 
-/// The date and time in a cell of a spreadsheet, such as `12/20/2026 3:14:51 PM`, in microseconds
-/// since 1970, or since midnight if there is no date.
+/// Parses the date and time in a cell of a spreadsheet, such as `12/20/2026 3:14:51 PM`, into
+/// microseconds since 1970, or since midnight if there is no date.
 pub fn parse_cell(text: &str) -> Option<u64> {
     let mut words = text.split_whitespace().peekable();
     let date = words.next_if(|word| !word.contains(':'));
@@ -34,6 +36,7 @@ pub fn parse_cell(text: &str) -> Option<u64> {
     };
     let (time, fraction) = time.split_once(['.', ',']).unwrap_or((time, "0"));
     let micros: i64 = format!("{fraction:0<6.6}").parse().ok()?;
+    // The seconds are optional.
     let [hour, minute, second] =
         three_numbers(time, ':').or_else(|| three_numbers(&format!("{time}:0"), ':'))?;
     let hour = match half {
@@ -59,11 +62,13 @@ pub fn parse_cell(text: &str) -> Option<u64> {
     u64::try_from(seconds * 1_000_000 + micros).ok()
 }
 
+/// Returns the number of days from 1970-01-01 to a date.
 fn epoch_days([year, month, day]: [i64; 3]) -> i64 {
     // Hinnant, "chrono-compatible low-level date algorithms": years begin in March.
     let year = if month <= 2 { year - 1 } else { year };
     let month = (month + 9) % 12;
     let days = 365 * year + year / 4 - year / 100 + year / 400 + (153 * month + 2) / 5 + day - 1;
+    // 1 January 1970 is day 719,468, counted from 1 March of the year 0.
     days - 719_468
 }
 
@@ -77,10 +82,12 @@ pub(crate) fn utc_offset(zone: &str) -> i64 {
     let digits = zone[1..].chars().filter(|it| *it != ':');
     let digits: String = digits.take_while(char::is_ascii_digit).take(4).collect();
     let number: i64 = digits.parse().unwrap_or(0);
+    // A zone such as `+01` has no minutes.
     let number = number * if digits.len() > 2 { 1 } else { 100 };
     sign * (number / 100 * 3600 + number % 100 * 60)
 }
 
+/// Parses exactly three unsigned numbers with a separator. The first must be below 10,000.
 fn three_numbers(text: &str, between: char) -> Option<[i64; 3]> {
     let is_plain = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     let number = |part: &str| part.parse().ok().filter(|_| is_plain(part));

@@ -16,7 +16,8 @@ use crate::limits::read_pipe;
 /// A source that can be read only once.
 pub(crate) type ByteStream = Box<dyn Read + Send>;
 
-/// For example, `history.edn.gz` in a zip file has two levels.
+/// The maximum depth of nested compression. For example, `history.edn.gz` in a zip file has two
+/// levels.
 const DEPTH_MAX: usize = 3;
 
 /// Files that contain no text, by their first bytes, with the error for each.
@@ -75,6 +76,8 @@ pub(crate) fn open(path: &Path, begun: Instant, time: Option<Duration>) -> io::R
 
 const ZIP: &[u8] = b"PK\x03\x04";
 
+/// Removes the compression and the UTF-16 encoding that the first bytes reveal. `depth` is the
+/// number of layers already removed.
 fn unpack(mut bytes: ByteStream, depth: usize) -> io::Result<ByteStream> {
     let mut prefix = read_prefix(&mut bytes, 16)?;
     if depth == 0 && prefix.starts_with(ZIP) {
@@ -104,7 +107,7 @@ pub(crate) fn read_prefix(source: &mut impl Read, count: u64) -> io::Result<Vec<
     Ok(bytes)
 }
 
-/// The history in a zip file: its only file, or the best one with that name.
+/// Opens the history in a zip file: its only file, or else the best file named `history.*`.
 fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
     let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
     let archive = ZipArchive::from_seekable(file, &mut buffer).map_err(io::Error::other)?;
@@ -138,6 +141,7 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
             )));
         }
     };
+    // Read the entry's compressed bytes straight from the file, as a stream.
     let entry = archive.get_entry(entry).map_err(io::Error::other)?;
     let (prefix, ends) = entry.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
@@ -173,8 +177,8 @@ pub(crate) fn read_chunks(mut next: impl FnMut() -> io::Result<Option<Vec<u8>>>)
     })
 }
 
-/// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text. Returns whether it is
-/// little-endian.
+/// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text. Returns true for
+/// little-endian, false for big-endian, and `None` for other encodings.
 fn is_utf_16(prefix: &[u8]) -> Option<bool> {
     match prefix {
         [0xff, 0xfe, ..] | [1..=255, 0, 1..=255, 0, ..] => Some(true),
@@ -196,6 +200,7 @@ fn decode_utf_16(mut source: impl Read, is_little: bool) -> impl Read {
             _ => 0xfffd,
         });
         let mut units: Vec<u16> = high.take().into_iter().chain(units).collect();
+        // Keep a surrogate pair together across chunks.
         if !bytes.is_empty() {
             high = units.pop_if(|last| (0xd800..0xdc00).contains(last));
         }
@@ -205,7 +210,7 @@ fn decode_utf_16(mut source: impl Read, is_little: bool) -> impl Read {
     })
 }
 
-/// Windows-1252 from 0x80, where it differs from Unicode.
+/// The characters of Windows-1252 from 0x80 to 0x9f, where it differs from Unicode.
 const WINDOWS: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
     '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
@@ -217,7 +222,7 @@ const WINDOWS: [char; 32] = [
 pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -> impl Read {
     // The beginning of an incomplete character.
     let mut rest = Vec::new();
-    // Whether lines end with a carriage return only, as on old Macs. The first chunk decides.
+    // True if lines end with a carriage return only, as on old Macs. The first chunk decides.
     let mut ends_with_returns = None;
     let mut decoded = Cursor::new(Vec::new());
     FnReader(move |into: &mut [u8]| {
@@ -248,12 +253,14 @@ pub(crate) fn decode_code_page(mut source: impl Read, was_needed: &Cell<bool>) -
     })
 }
 
-/// `rest` is the incomplete character before the chunk, and then that at its end. The last chunk is empty.
+/// Converts one chunk to UTF-8. `rest` carries an incomplete character from the end of one chunk to
+/// the next. An empty chunk marks the end of the text.
 fn decode_chunk(chunk: &[u8], rest: &mut Vec<u8>, was_needed: &Cell<bool>) -> Vec<u8> {
     let bytes = [&std::mem::take(rest), chunk].concat();
     let (mut text, mut left) = (Vec::new(), &bytes[..]);
     while let Err(error) = std::str::from_utf8(left) {
         let (good, bad) = left.split_at(error.valid_up_to());
+        // The chunk ends within a character, which the next chunk may complete.
         if error.error_len().is_none() && !chunk.is_empty() {
             (left, *rest) = (good, bad.to_vec());
             break;

@@ -10,9 +10,10 @@ use std::path::Path;
 
 use crate::Value;
 
-/// Whether a terminal interprets a character instead of showing it: to move the cursor, change
-/// colours, erase text, or reverse the direction of a line.
+/// Returns true if a terminal interprets a character instead of showing it: to move the cursor,
+/// change colours, erase text, or reverse the direction of a line.
 pub fn is_control(letter: char) -> bool {
+    // Unicode's controls for the direction of text, which `char::is_control` does not cover.
     let turns = matches!(
         letter,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
@@ -41,7 +42,7 @@ pub fn in_line(name: &str) -> String {
     plain(name).replace('\n', "\\n")
 }
 
-/// An error followed by its causes, in one line.
+/// Formats an error followed by its causes, in one line.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
     match error.source() {
         Some(cause) => format!("{error}: {}", error_chain(cause)),
@@ -95,8 +96,8 @@ fn quote_bytes(word: &[u8]) -> String {
     text + "'"
 }
 
-/// The words that a shell makes of a line of [`shell_word`]s, if none needed escapes for a
-/// terminal.
+/// Splits a line of [`shell_word`]s as a shell would. Does not support words that needed escapes
+/// for a terminal.
 pub fn shell_words(line: &str) -> Vec<String> {
     let (mut words, mut is_quoted) = (vec![String::new()], false);
     let mut letters = line.chars();
@@ -123,6 +124,7 @@ pub fn shell_path(path: &Path) -> String {
 /// Quotes a flag and its value for a shell.
 pub fn shell_flag(flag: &str, value: impl AsRef<OsStr>) -> String {
     let value = value.as_ref();
+    // Use `--flag=value`, so that a value with a leading dash is not taken for a flag.
     let between = if begins_with_dash(value) { '=' } else { ' ' };
     format!("{flag}{between}{}", shell_word(value))
 }

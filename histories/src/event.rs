@@ -49,8 +49,8 @@ impl Default for Header {
 }
 
 impl Header {
-    /// The header of a history of `workload` with the defaults: every key is nil at first, a read
-    /// of nil found the initial value, and a failed cas proves nothing.
+    /// Creates the header of a history of `workload` with the defaults: every key is nil at first,
+    /// a read of nil found the initial value, and a failed cas proves nothing.
     pub fn new(workload: &str) -> Self {
         Header {
             format: FORMAT.to_owned(),
@@ -63,12 +63,13 @@ impl Header {
         }
     }
 
-    /// The line in a file, without the newline.
+    /// Returns the header as a line of a file, without the newline.
     pub(crate) fn to_line(&self) -> String {
         serde_json::to_string(self).expect("a header has no map with other keys than texts")
     }
 
-    /// Finds a field that this version does not support, and what is expected of it.
+    /// Checks the format and the version. The error names the wrong field, and says what was
+    /// expected.
     pub(crate) fn validate(&self) -> Result<(), (&'static str, String)> {
         let Header {
             format, version, ..
@@ -98,10 +99,10 @@ pub enum Nil {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum FailedCas {
-    /// It had no effect, and proves nothing.
+    /// The cas had no effect, and proves nothing.
     #[default]
     Fail,
-    /// It read a value other than the expected old one.
+    /// The cas read a value other than the expected old one.
     Observed,
 }
 
@@ -112,7 +113,8 @@ pub enum Order {
     /// The events happened in this order.
     #[default]
     Time,
-    /// The events of each client happened in this order. It says nothing about different clients.
+    /// The events of each client happened in this order. The order of different clients' events is
+    /// unknown.
     Sessions,
 }
 
@@ -168,7 +170,7 @@ pub struct Event {
     /// `txn` has a list of `["r", key, seen]`, `["w", key, value]` and `["append", key, value]`.
     #[serde(default)]
     pub value: Value,
-    /// Why the operation failed or its outcome is unknown.
+    /// The reason why the operation failed or its outcome is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The node that received the request.
@@ -180,7 +182,7 @@ pub struct Event {
 }
 
 impl Event {
-    /// An event of index and time 0, with no key, error, node or fault.
+    /// Creates an event of index and time 0, with no key, error, node or fault.
     pub fn new(process: Process, kind: Kind, f: &str, value: Value) -> Self {
         Event {
             index: 0,
@@ -197,7 +199,7 @@ impl Event {
     }
 }
 
-/// The line of an invocation of a final read.
+/// The invocation of a final read, which is written with the extra field `"final": true`.
 #[derive(Serialize)]
 pub(crate) struct FinalRead<'a> {
     #[serde(flatten)]

@@ -2,7 +2,7 @@
 //!
 //! Tribunal's nemesis records each fault twice, with the same number: before it is installed, and
 //! when it is over. Other tools have no such number, but some of Jepsen's names begin a fault and
-//! others end it. Other names are paired if they take turns, as `partition` and `heal` do. Every
+//! others end it. Other names are paired if they alternate, as `partition` and `heal` do. Every
 //! remaining event is a fault without a duration.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,13 +12,13 @@ use crate::{Event, History, Value};
 /// A fault, from its installation to its heal.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FaultSpan<'a> {
-    /// The event that began it.
+    /// The event that began the fault.
     pub first: &'a Event,
-    /// The event that ended it, if there is one.
+    /// The event that ended the fault, if there is one.
     pub last: Option<&'a Event>,
-    /// Whether it is a single event without a known end.
+    /// True if the fault is a single event without a known end.
     pub is_moment: bool,
-    /// Its shape and targets; for a single event, its value.
+    /// The fault's shape and targets; for a single event, its value.
     pub words: Vec<&'a Value>,
 }
 
@@ -41,6 +41,7 @@ pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
     }
     let others = Vec::from_iter(history.nemesis().filter(|event| event.fault.is_none()));
     let names = BTreeSet::from_iter(others.iter().map(|event| event.f.as_str()));
+    // Pair Jepsen's known names first, and the remaining names if they alternate.
     let (known, unknown): (Vec<&Event>, Vec<&Event>) = others
         .iter()
         .partition(|event| has_partner(&event.f, &names));
@@ -54,7 +55,8 @@ pub fn faults(history: &History, until: u64) -> Vec<FaultSpan<'_>> {
     faults
 }
 
-/// A fault that is healed late can have several end events.
+/// Builds a fault from the events that share its number; `None` if it was skipped. A fault that is
+/// healed late can have several end events.
 fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
     let (&first, rest) = events.split_first()?;
     let last = rest.last().copied();
@@ -73,7 +75,7 @@ fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
     })
 }
 
-/// Faults without a number, from other nemeses.
+/// Builds faults from the unnumbered events of other tools, by Jepsen's names for start and end.
 fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'a>> {
     let mut faults: Vec<FaultSpan<'a>> = Vec::new();
     // The latest fault that each name ends.
@@ -95,6 +97,7 @@ fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'
             is_moment: end.is_none(),
             words: Vec::from_iter(Some(&event.value).filter(|value| **value != Value::Null)),
         };
+        // A fault that is already open is not begun again.
         let begun = end.as_ref().and_then(|end| ended_by.get(end));
         match begun.filter(|&&place| faults[place].last.is_none()) {
             // The completion has the result.
@@ -109,7 +112,7 @@ fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'
     faults
 }
 
-/// Whether a history has the name that Jepsen's nemeses pair with this one.
+/// Returns true if `names` has the name that Jepsen's nemeses pair with `name`.
 fn has_partner(name: &str, names: &BTreeSet<&str>) -> bool {
     let beginnings = [
         "start",
@@ -123,13 +126,14 @@ fn has_partner(name: &str, names: &BTreeSet<&str>) -> bool {
             .any(|it| names.contains(it) && end_of(it).as_deref() == Some(name))
 }
 
-/// `None` unless the events take turns between names that only begin a fault, and names that only end one.
+/// Pairs events into faults if they alternate between names that only begin a fault and names that
+/// only end one. Returns `None` otherwise.
 fn alternating_faults<'a>(events: &[&'a Event]) -> Option<Vec<FaultSpan<'a>>> {
     // A request and its completion are one turn.
     let turns = Vec::from_iter(events.chunk_by(|one, next| one.f == next.f));
     let names_from =
         |first| BTreeSet::from_iter(turns.iter().skip(first).step_by(2).map(|turn| &turn[0].f));
-    // With an odd number, the first turn may as well be a heal.
+    // With an odd number of turns, the first turn could equally be a heal.
     if !turns.len().is_multiple_of(2) {
         return None;
     }
@@ -164,7 +168,7 @@ fn end_of(start: &str) -> Option<String> {
 }
 
 impl Event {
-    /// The field of this name in the value of a nemesis event.
+    /// Returns the field of this name in the value of a nemesis event.
     pub fn field(&self, name: &str) -> Option<&Value> {
         self.value.field(name)
     }

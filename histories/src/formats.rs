@@ -27,22 +27,23 @@
 //! | 3 | `pairs` | operations: each begin with its end |
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!
-//! Before them, `envelope` removes what a logger put around each line. After them, `ignored` asks
-//! about the fields that are left, unless they are harmless. If a model defines the operations,
-//! `own_operations` replaces the last pass. A long file of registers goes through the same passes
-//! in `batches`, so that `stream` can pack it.
+//! Before these passes, `envelope` removes the text that a logger put around each line. After them,
+//! `ignored` asks about the fields that are left, unless they are harmless. If a model defines the
+//! operations, `own_operations` replaces the last pass. A long file of registers goes through the
+//! same passes in `batches`, so that `stream` can pack it.
 //!
-//! A guess must fit what is true of every recording, or it becomes a [`Question`](crate::Question). `times::fit`
-//! holds the units against the log, `times::steps` its clock, and `outcome::fit` its words for outcomes.
+//! A guess must be plausible for any recording, or it becomes a [`Question`](crate::Question).
+//! `times::fit` checks the guessed units against the log, `times::steps` checks its clock, and
+//! `outcome::fit` checks its words for outcomes.
 //!
-//! A [`Log`] may have several such files, whose rows `joined` reads in turn. `survey` tells which belong together.
-//! `joined_events` merges files in Tribunal's own format.
+//! A [`Log`] may have several such files, whose rows `joined` reads in turn. `survey` finds which
+//! files belong together. `joined_events` merges files in Tribunal's own format.
 //!
-//! Two rules hold for every format: no byte is dropped in silence (`remarks`), and no order is invented
-//! (`order`).
+//! Two rules hold for every format: no byte is dropped silently (`remarks`), and no order is
+//! invented (`order`).
 //!
-//! `../words.txt` has the words that people use. What is missing is filled in where there is one
-//! sensible reading, and [`History::notes`] lists these decisions.
+//! `../words.txt` lists the words that people use for fields and outcomes. Missing information is
+//! filled in if it has only one sensible reading, and [`History::notes`] lists these decisions.
 //!
 //! A reader makes a single pass over a file. Any input gives a history, or an error with its
 //! position: nesting, texts, names and lines have maximum sizes.
@@ -165,6 +166,7 @@ impl Format {
         if let Some(format) = lines.find_map(detect_format) {
             return format;
         }
+        // Fall back on the extension. For `history.edn.gz`, use the one before `.gz`.
         let unpacked = path.file_stem().map(Path::new);
         let packed = matches!(path.extension().and_then(OsStr::to_str), Some("gz" | "zip"));
         let path = unpacked.filter(|_| packed).unwrap_or(path);
@@ -185,9 +187,10 @@ fn without_blanks(text: &str, count: usize) -> String {
     letters.take(count).collect()
 }
 
-/// What a line shows its file to be written in, if it does.
+/// Returns the format that a line reveals, if any.
 fn detect_format(line: &str) -> Option<Format> {
     let rest = |begin: &str| line.strip_prefix(begin).map(str::trim_start);
+    // `#` begins a comment in LiMo's and PolyLin's files, and a tag or a discard in EDN.
     if let Some(rest) = rest("#") {
         let is_comment = !line.starts_with("#_") && !rest.contains('{');
         return match is_comment {
@@ -205,11 +208,13 @@ fn detect_format(line: &str) -> Option<Format> {
         return Some(Format::Plume);
     }
     if rest("{").is_some_and(|rest| rest.starts_with('"')) {
+        // Only the header of Tribunal's own format has the field `format`.
         return Some(match line.contains("\"format\"") {
             true => Format::Jsonl,
             false => Format::Json,
         });
     }
+    // A leading quote begins a table's heading, or a field of a JSON object on several lines.
     if line.starts_with('"') {
         let is_field = line.contains("\":") || line.contains("\" :");
         return match table::find_separator(line) {
@@ -223,6 +228,7 @@ fn detect_format(line: &str) -> Option<Format> {
             false => Format::Edn,
         });
     }
+    // `[` begins LiMo's thread number, a JSON array or an EDN vector.
     if let Some(rest) = rest("[") {
         let thread = rest.split_once(']').map(|(thread, _)| thread);
         let is_thread = |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_digit());
@@ -230,7 +236,7 @@ fn detect_format(line: &str) -> Option<Format> {
         return match of_object {
             _ if thread.is_some_and(is_thread) => Some(Format::Limo),
             _ if rest.is_empty() => None,
-            // The names stand on the next line.
+            // The field names, which tell JSON from EDN, are on the next line.
             Some("") => None,
             Some(rest) if rest.starts_with('"') => Some(Format::Json),
             _ => Some(Format::Edn),
@@ -253,7 +259,7 @@ pub struct Input {
     reading: ReadOptions,
 }
 
-/// How much of a file is looked at to guess its format, in bytes.
+/// The number of bytes from which the format of a file is guessed.
 const SNIFF_BYTES: u64 = 1 << 12;
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
@@ -279,7 +285,7 @@ impl Input {
         })
     }
 
-    /// The text of a file, within a time that has `begun` earlier.
+    /// Opens the text of a file, with a time limit that counts from `begun`.
     fn open_text(path: &Path, begun: Instant, time: Option<Duration>) -> io::Result<ByteStream> {
         let limits = ReadOptions {
             time,
@@ -303,12 +309,12 @@ impl Input {
         }
     }
 
-    /// The probable format.
+    /// Returns the probable format.
     pub fn guess(&self) -> Format {
         Format::guess(&self.prefix, &self.path)
     }
 
-    /// Its text, from the beginning.
+    /// Returns the file's text, from the beginning.
     pub(crate) fn into_reader(self) -> impl Read + Send {
         Cursor::new(self.prefix).chain(self.bytes)
     }
@@ -322,7 +328,8 @@ impl Input {
             return read_with(whole, &self.path, format, self.reading.meanings);
         }
 
-        // A violation in a guessed order takes a second reading, and a pipe is gone by then.
+        // A violation in a guessed order needs a second reading. A pipe can be read only once, so
+        // keep a copy.
         let mut text = Vec::new();
         let copying = FnReader(|into: &mut [u8]| {
             let count = whole.read(into)?;
@@ -339,7 +346,7 @@ impl Input {
 
 fn read_beginning(bytes: &mut ByteStream) -> io::Result<Vec<u8>> {
     let mut prefix = decompress::read_prefix(bytes, SNIFF_BYTES)?;
-    // Some editors put a mark there that says no more than "UTF-8".
+    // Some editors begin a UTF-8 file with a byte order mark.
     if prefix.starts_with(BYTE_ORDER_MARK) {
         prefix.drain(..BYTE_ORDER_MARK.len());
     }
@@ -351,7 +358,7 @@ pub fn read(source: impl Read, path: &Path, format: Format) -> Result<History, H
     read_with(source, path, format, Meanings::default())
 }
 
-/// The same, with words that somebody has said the meaning of.
+/// Like `read`, with the meanings that the user gave for the file's words.
 pub(crate) fn read_with(
     source: impl Read,
     path: &Path,
@@ -383,12 +390,12 @@ type Text<'a> = Box<dyn Read + 'a>;
 enum Contents<'a> {
     Jsonl(Text<'a>),
     NativeEdn(Box<NativeReader<Text<'a>>>),
-    /// Its fields go through the four passes.
+    /// A file of records, whose fields go through the four passes.
     Records(Box<dyn RecordReader + 'a>),
     Other(Text<'a>, fn(Text<'a>, Vocabulary) -> ParseResult<History>),
 }
 
-/// What it took to make plain text of a file.
+/// The notes and warnings from decoding a file into plain text.
 #[derive(Default)]
 struct Decoding {
     has_code_page: Cell<bool>,
@@ -397,6 +404,7 @@ struct Decoding {
 }
 
 impl Decoding {
+    /// Decodes `source`, removes any logger's envelope, and chooses the reader for `format`.
     fn open<'a>(
         &'a self,
         source: impl Read + 'a,
@@ -441,18 +449,18 @@ impl Decoding {
         })
     }
 
-    /// Adds what is known about the file itself to its history.
+    /// Adds the file's path, notes and warnings to its history.
     fn finish(&self, history: &mut History, path: &Path, format: Format) {
         history.path = Some(path.to_owned());
         history.has_own_layout &= matches!(format, Format::Json | Format::Csv | Format::Edn);
         history.notes.extend(self.envelope_note.take());
         history.warnings.extend(self.remarks.take().warnings());
         if path.is_dir() {
-            // The files of its clients were read as one.
+            // The files of the folder's clients were read as one, so line numbers mean nothing.
             history.sources.fill(Source::default());
         }
         if format == Format::Knossos {
-            // Whatever the file says to others.
+            // In this format a read of nil proves nothing, whatever the file's header says.
             history.header.nil = Nil::Unknown;
         }
         if self.has_code_page.get() {
@@ -463,6 +471,7 @@ impl Decoding {
     }
 }
 
+/// Converts a parser's error into an error that names the file.
 fn error_in(path: &Path, error: ParseError) -> HistoryError {
     match error {
         ParseError::Io(source) => HistoryError::of_io(path, source),
@@ -486,8 +495,8 @@ fn error_in(path: &Path, error: ParseError) -> HistoryError {
     }
 }
 
-/// The transactions of a text of Plume's; nothing if something is wrong with it, which [`read`]
-/// tells.
+/// Reads the transactions of a file in Plume's format. Returns `None` if the file is malformed;
+/// [`read`] then reports the error.
 pub(crate) fn read_plume(source: impl BufRead) -> io::Result<Option<Transactions>> {
     match plume::read_sessions(source) {
         Err(ParseError::Io(error)) => Err(error),
@@ -495,12 +504,12 @@ pub(crate) fn read_plume(source: impl BufRead) -> io::Result<Option<Transactions
     }
 }
 
-/// Transactions that say no times, as a history.
+/// Converts transactions without times into a history.
 fn sessions_history(all: Transactions) -> History {
     sessions_excerpt(&all, 0..all.txns.len() as u32)
 }
 
-/// The same for some of them, by their numbers.
+/// Converts the transactions with these numbers, which have no times, into a history.
 pub(crate) fn sessions_excerpt(all: &Transactions, numbers: impl Iterator<Item = u32>) -> History {
     let mut history = History::new(sessions::header(), Vec::new());
     history.because = Some("its sessions hold transactions".to_owned());
@@ -560,7 +569,7 @@ mod tests {
         prop::collection::vec(prop_oneof![micro, any_value()], 0..3).prop_map(Value::List)
     }
 
-    /// An event; most have a key, so that all of a history have one at times.
+    /// Generates an event. Most have a key, so that sometimes all events of a history have one.
     fn any_event() -> impl Strategy<Value = Event> {
         let client =
             prop_oneof![4 => any::<u64>().prop_map(Process::Client), 1 => Just(Process::Nemesis)];
@@ -589,7 +598,7 @@ mod tests {
                 process,
                 kind,
                 f,
-                // In JSON Lines a key of null is none.
+                // In JSON Lines, a null key means no key.
                 key: key.filter(|key| {
                     *key != Value::Null && (process != Process::Nemesis || index % 8 == 0)
                 }),

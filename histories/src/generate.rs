@@ -130,7 +130,8 @@ fn stale_read(shape: &Shape) -> Vec<Event> {
     events
 }
 
-/// An operation ends after two moves, so each of them has half the requested probability.
+/// Returns true if this move ends an operation with `info`. An operation takes two moves, so each
+/// has half the requested probability.
 fn is_lost(one_in: u32, choice: u32) -> bool {
     one_in != 0 && choice % (2 * one_in) == 2
 }
@@ -163,6 +164,7 @@ impl EventLog {
     }
 }
 
+/// Simulates clients on a correct store, one move at a time.
 struct RegisterSim<'a> {
     shape: &'a Shape,
     values: BTreeMap<i64, Value>,
@@ -187,9 +189,11 @@ struct GeneratedOp {
 }
 
 impl RegisterSim<'_> {
+    /// Makes one move of the client `at`. The remainders of `choice` decide which.
     fn step(&mut self, at: usize, choice: u32) {
         let ends_with_info = || is_lost(self.shape.info_one_in, choice);
         match std::mem::replace(&mut self.clients[at], ClientPhase::Idle) {
+            // Sometimes an operation that ended with `info` takes effect late.
             ClientPhase::Idle if choice % 11 == 1 && !self.late.is_empty() => {
                 let call = self.late.swap_remove(choice as usize % self.late.len());
                 self.apply(&call);
@@ -203,6 +207,8 @@ impl RegisterSim<'_> {
                 self.record(at, Kind::Info, &call);
                 self.late.push(call);
             }
+            // A cas fails only on a mismatch, because the header may say that its failure observed
+            // the value.
             ClientPhase::Waiting(call) if choice % 7 == 1 && call.f != "cas" => {
                 self.record(at, Kind::Fail, &call);
             }
@@ -252,7 +258,7 @@ impl RegisterSim<'_> {
         }
     }
 
-    /// The result of the operation; `None` if it fails.
+    /// Applies an operation, and returns its result; `None` if it fails.
     fn apply(&mut self, call: &GeneratedOp) -> Option<Value> {
         let held = self.values.entry(call.key).or_default();
         match call.f {

@@ -20,13 +20,13 @@ pub struct History {
     pub events: Vec<Event>,
     /// The last line, if it was cut off. It is not among the events.
     pub truncated: Option<Truncated>,
-    /// How missing information and unusual names in the file were read, in words.
+    /// Notes on how missing information and unusual names in the file were read.
     pub notes: Vec<String>,
     /// The reason for the workload in the header, if the file has no header.
     pub because: Option<String>,
     /// The names of clients in the file, by the numbers that the events have.
     pub clients: BTreeMap<u64, String>,
-    /// Why the order of the file may differ from the order of events.
+    /// The reason why the order of the file may differ from the order of events.
     pub doubt: Option<String>,
     /// The names of unknown fields, which were ignored.
     pub left_out: Vec<String>,
@@ -34,7 +34,7 @@ pub struct History {
     pub may_be_keys: Vec<String>,
     /// Fields that may contain the client, if no operation names it and clients were made up.
     pub may_be_clients: Option<Vec<String>>,
-    /// Whether reads of a missing key say so explicitly, like `404`, so that a read of nil is
+    /// True if reads of a missing key say so explicitly, like `404`, so that a read of nil is
     /// unambiguous.
     pub says_nothing: bool,
     /// The field with the ids of requests, if retries counted once because of it.
@@ -44,14 +44,14 @@ pub struct History {
     /// Other ways to read the file, which may change its verdict: [`History::asked`] with flags for answers.
     pub questions: Vec<OpenQuestion>,
     pub(crate) asked: Vec<Question>,
-    /// Why a verdict says less than it seems to.
+    /// Warnings that a verdict says less than it seems to.
     pub warnings: Vec<String>,
-    /// What the times of the file leave open.
+    /// The uncertainty that the times of the file leave about the order.
     pub open_order: OpenOrder,
-    /// For [`History::session_of`].
+    /// The first process of each split session, for [`History::session_of`].
     pub(crate) sessions: BTreeMap<u64, u64>,
     pub(crate) has_own_layout: bool,
-    /// Whether the completions of `add` only repeat its amount, and never have the new value.
+    /// True if the completions of `add` only repeat its amount, and never have the new value.
     pub(crate) repeats_amounts: bool,
     /// The reads that the file marks as final, by the line and the time of their invocation.
     pub(crate) final_reads: BTreeSet<(usize, u64)>,
@@ -66,18 +66,19 @@ pub struct History {
 /// A [`Question`] whose answers are flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenQuestion {
-    /// Completes the sentence "The verdict depends on …".
+    /// The topic, which completes the sentence "The verdict depends on …".
     pub topic: String,
     /// The flags for each answer. The history was read as the first one says.
     pub answers: Vec<String>,
-    /// Whether it matters only if the history is valid, or only if it is invalid.
+    /// `Some(true)` if the question matters only for a valid history, and `Some(false)` if only for
+    /// an invalid one.
     pub if_valid: Option<bool>,
-    /// Whether other answers are possible, so that the listed ones cannot settle it.
+    /// True if other answers are possible, so that the listed ones cannot settle the question.
     pub is_open_ended: bool,
 }
 
 impl OpenQuestion {
-    /// A question that matters for either verdict, with all its answers.
+    /// Creates a question that matters for either verdict, with all its answers.
     pub fn new(topic: impl Into<String>, answers: impl IntoIterator<Item: Into<String>>) -> Self {
         OpenQuestion {
             topic: topic.into(),
@@ -107,7 +108,7 @@ impl fmt::Display for Truncated {
     }
 }
 
-/// Why a history could not be read.
+/// The reason why a history could not be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum HistoryError {
@@ -128,7 +129,7 @@ pub enum HistoryError {
         line: usize,
         /// The column in bytes, from 1.
         column: usize,
-        /// What was expected there.
+        /// A description of what was expected there.
         expected: String,
     },
     /// The file is ambiguous, so the user has to decide.
@@ -161,7 +162,7 @@ fn each_on_its_line(answers: &[String]) -> String {
 }
 
 impl HistoryError {
-    /// Why a file could not be read.
+    /// Converts an I/O error, which may carry a limit that was reached.
     pub(crate) fn of_io(path: &Path, source: io::Error) -> Self {
         let path = path.to_owned();
         let inner = source.get_ref();
@@ -197,7 +198,7 @@ impl History {
         self.asked.push(question);
     }
 
-    /// Other ways to read the file, which may change its verdict.
+    /// Returns the questions about other ways to read the file, which may change its verdict.
     pub fn asked(&self) -> &[Question] {
         &self.asked
     }
@@ -318,13 +319,14 @@ impl History {
         events.filter(|event| event.process != Process::Nemesis)
     }
 
-    /// `line 5`, or `client-2.csv:5` in a history of several files.
+    /// Formats the line of an event: `line 5`, or `client-2.csv:5` in a history of several files.
     pub(crate) fn describe_line(&self, place: usize) -> String {
         self.files.describe(self.line(place))
     }
 
     /// The line of the event at `place`, or the line that it would have in a file.
     pub(crate) fn line(&self, place: usize) -> usize {
+        // Without a source, count from line 2, which follows the header.
         self.sources
             .get(place)
             .map_or(place + 2, |it| it.line.max(1) as usize)
@@ -405,7 +407,7 @@ mod tests {
         let history = read(&text).expect("a history");
         assert_eq!(history.events.len(), 1);
         assert_eq!(history.truncated, Some(Truncated { line: 3, bytes: 20 }));
-        // The same line with its newline was not cut off: it is wrong.
+        // The same line with its newline was not cut off, so it is an error.
         assert!(read(&format!("{text}\n")).is_err());
     }
 

@@ -1,4 +1,4 @@
-//! Recorded histories: the requests of clients, and the answers that they got.
+//! Recorded histories: the requests of clients, and the responses that they got.
 //!
 //! # Start here
 //!
@@ -46,7 +46,7 @@
 //! | [`generate`] | generates histories with a known verdict, for tests of checkers |
 //! | `strategies` | the same for proptest (feature `strategies`) |
 //!
-//! This crate never judges a history; `tribunal-checker` does.
+//! This crate never checks a history; `tribunal-checker` does.
 
 pub mod datetime;
 mod decompress;

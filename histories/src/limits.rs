@@ -39,7 +39,7 @@ impl From<LimitReached> for io::Error {
 /// The approximate memory for each byte of text, including the fixed size of events.
 pub(crate) const MEMORY_PER_BYTE: usize = 7;
 
-/// A source that returns an error when it reaches a limit.
+/// Wraps a source so that it returns an error when it reaches a limit.
 pub(crate) fn limit(mut source: ByteStream, begun: Instant, reading: &ReadOptions) -> ByteStream {
     let (time, memory, mut held) = (reading.time, reading.memory, 0_usize);
     Box::new(FnReader(move |into: &mut [u8]| {

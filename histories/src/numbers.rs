@@ -33,6 +33,7 @@ impl Value {
             return None;
         }
 
+        // Keep a whole number exact, also if it is written as `3.0`.
         let (whole, decimals) = text.split_once('.').unwrap_or((text, ""));
         if !whole.contains(['e', 'E']) && decimals.bytes().all(|digit| digit == b'0') {
             return Some(from_digits(whole));
@@ -55,7 +56,7 @@ impl Value {
         }
     }
 
-    /// The digits, if it is a number that [`Value::Int`] cannot hold.
+    /// Returns the digits, if the value is a number that [`Value::Int`] cannot hold.
     #[inline]
     pub fn as_wide_number(&self) -> Option<&str> {
         match self {
@@ -64,7 +65,7 @@ impl Value {
         }
     }
 
-    /// Returns true if it is or contains a number that [`Value::Int`] cannot hold.
+    /// Returns true if the value is or contains a number that [`Value::Int`] cannot hold.
     pub fn has_wide_number(&self) -> bool {
         match self {
             Value::List(all) => all.iter().any(Value::has_wide_number),
@@ -92,7 +93,7 @@ pub(crate) fn digits_in(text: &str) -> Option<&str> {
     text.strip_prefix(MARK).filter(|digits| is_number(digits))
 }
 
-/// Whether every parser of JSON accepts the number.
+/// Returns true if every parser of JSON accepts the number.
 pub(crate) fn fits_json(digits: &str) -> bool {
     digits.parse().is_ok_and(f64::is_finite)
 }
@@ -116,7 +117,7 @@ fn is_json_number(text: &str) -> bool {
 ///
 /// # Errors
 ///
-/// If the text is no JSON, or does not fit `T`.
+/// If the text is not JSON, or does not fit `T`.
 pub fn from_json<T: DeserializeOwned>(json: &[u8]) -> serde_json::Result<T> {
     serde_json::from_slice(&quote_wide_numbers(json))
 }
@@ -181,6 +182,7 @@ fn end_of_string(json: &[u8], start: usize) -> usize {
         if rest[offset] == b'"' {
             return at + offset + 1;
         }
+        // Skip the backslash and the byte that it escapes.
         at += offset + 2;
     }
     json.len()

@@ -121,7 +121,7 @@ pub fn canonical_name(object: &[&'static str], f: &str) -> Option<&'static str> 
     same.or_else(|| object.iter().find(is_other)).copied()
 }
 
-/// Whether some object has an operation that may be called so.
+/// Returns true if `f` is a name or a synonym of some object's operation.
 pub fn is_known(f: &str) -> bool {
     general_form(f).is_some() || ALL.iter().any(|object| canonical_name(object, f).is_some())
 }
@@ -135,25 +135,26 @@ pub fn canonicalize(event: &mut Event, object: &[&'static str]) {
     }
 }
 
-/// What an operation takes and returns.
+/// The arguments and the response of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Signature {
     /// The number of arguments besides the key, in a file that lists them.
     pub arguments: usize,
-    /// Whether it reads or removes, so that a single value in its record is the answer.
+    /// True if the operation reads or removes, so that a single value in its record is the
+    /// response.
     pub is_query: bool,
-    /// What its answer is worth.
+    /// The role of the response in a history.
     pub answer: AnswerKind,
 }
 
-/// What the answer of an operation is worth.
+/// The role of an operation's response in a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AnswerKind {
-    /// It only acknowledges. The history has the argument, whatever a driver returned.
+    /// The response only acknowledges. The history has the argument, whatever a driver returned.
     Ack,
-    /// The history has the answer, or the argument if the answer is nil.
+    /// The history has the response, or the argument if the response is nil.
     NilIsArgument,
-    /// The history has the answer, even if it is nil.
+    /// The history has the response, even if it is nil.
     NilIsAnswer,
 }
 
@@ -196,7 +197,8 @@ const NO_ARGUMENT_NAMES: &str = "clear delete del unset rm acquire lock trylock 
     commit rollback rlock runlock readlock readunlock wlock wunlock writelock writeunlock \
     lockshared unlockshared acquireread releaseread acquirewrite releasewrite";
 
-/// The signature of an operation. An unlisted one takes one argument, and its answer is kept.
+/// Returns the signature of an operation. An unlisted one takes one argument, and its response is
+/// kept.
 pub fn signature(f: &str) -> Signature {
     static BY_NAME: LazyLock<FxHashMap<&str, Signature>> = LazyLock::new(|| {
         let rows = SIGNATURES.iter();

@@ -33,11 +33,12 @@ pub struct Operation {
 /// The outcome of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It took effect. A read has the value that it returned.
+    /// The operation took effect. A read has the value that it returned.
     Ok(Value),
-    /// It did not take effect, and never will.
+    /// The operation did not take effect, and never will.
     Fail,
-    /// Unknown: it may have taken effect, or may do so later. It ended with `info`, or not at all.
+    /// Unknown: the operation may have taken effect, or may do so later. It ended with `info`, or
+    /// not at all.
     Info,
 }
 
@@ -90,7 +91,7 @@ impl History {
         Ok(pairing.pairs)
     }
 
-    /// What a process in this state should have done in place of an event of `f`.
+    /// Describes what a process in this state should have done in place of an event of `f`.
     fn expected_of(&self, process: u64, state: WrongState, f: &str) -> String {
         let name = self.clients.get(&process);
         let process = name.map_or(process.to_string(), |it| in_line(it).to_string());
@@ -143,7 +144,7 @@ pub(crate) struct Pairing {
     clients: FxHashMap<u64, ProcessState>,
 }
 
-/// Why a process cannot have an event. The numbers are positions of earlier events.
+/// The reason why a process cannot have an event. The numbers are positions of earlier events.
 pub(crate) enum WrongState {
     Open(u32),
     Retired(u32),
@@ -195,8 +196,8 @@ fn find_mismatch(invocation: &Event, completion: &Event) -> Option<(String, Stri
 pub(crate) enum ProcessState {
     #[default]
     Idle,
-    /// The number of the operation.
+    /// An operation is open. Holds its number.
     Open(u32),
-    /// The position of the `info`.
+    /// The process ended with `info`. Holds the position of that event.
     Retired(u32),
 }

@@ -1,4 +1,4 @@
-//! Where an operation stands in its file, and how the file spells it.
+//! Remembers where each operation is in its file, and how the file spells its indices and times.
 //!
 //! Events are sorted and renumbered, and their times get one unit. A counterexample is read next to the
 //! file, so every event keeps its origin, and a report shows the file's own lines, clients and times.
@@ -15,22 +15,22 @@ use crate::{History, Value};
 
 /// The place of an operation in its file.
 ///
-/// The events of Tribunal's own format keep their indices and times, so these only have their lines here.
+/// Events in Tribunal's own format keep their indices and times, so their origins only have lines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Origin {
-    /// Its file, if the history has several.
+    /// The operation's file, if the history has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
-    /// The line on which its record begins, from 1.
+    /// The line on which the operation's record begins, from 1.
     pub line: usize,
-    /// The line of its completion, if that is another.
+    /// The line of the completion, if that is another line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_line: Option<usize>,
     /// The field `index` of its record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
-    /// The same of its completion, if that is another.
+    /// The field `index` of the completion, if that is another record.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_index: Option<u64>,
     /// The time of its start.
@@ -45,7 +45,8 @@ pub struct Origin {
 }
 
 impl Origin {
-    /// `line 5`, or `line 5–8` if it completes on another. Of several files, `client-2.csv:5`.
+    /// Formats the lines: `line 5`, or `line 5–8` if the operation completes on another. With
+    /// several files, `client-2.csv:5`.
     pub fn lines(&self) -> String {
         let first = match &self.file {
             Some(file) => format!("{file}:{}", self.line),
@@ -57,7 +58,7 @@ impl Origin {
         }
     }
 
-    /// `index 4`, or `index 4–7`.
+    /// Formats the indices: `index 4`, or `index 4–7`.
     pub fn indices(&self) -> Option<String> {
         let index = self.index?;
         Some(match self.end_index {
@@ -66,7 +67,7 @@ impl Origin {
         })
     }
 
-    /// `104–107`, or `104, took 2`.
+    /// Formats the times: `104–107`, or `104, took 2`.
     pub fn times(&self) -> Option<String> {
         Some(match (&self.start, &self.end, &self.duration) {
             (None, None, _) => return None,
@@ -82,9 +83,9 @@ impl Origin {
 /// The record from which an event was made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Source {
-    /// 0 if no line has it.
+    /// The line; 0 if the event is not from a line.
     pub(crate) line: u32,
-    /// Its number in the [`Spellings`].
+    /// The record's number in the [`Spellings`].
     pub(crate) record: u32,
 }
 
@@ -102,7 +103,7 @@ impl Source {
 pub(crate) struct SourceList {
     lines: NumberColumn,
     records: NumberColumn,
-    /// Which of them each event has. It is empty if the events are in the order of the file.
+    /// For each event, the row of its source. Empty if the events are in the order of the file.
     pub(crate) order: Vec<u32>,
 }
 
@@ -124,19 +125,19 @@ impl SourceList {
 /// The indices and times of the records of another tool's file, as they are written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Spellings {
-    /// Each is one more than its index, and 0 stands for none.
+    /// For each record, its index plus 1, or 0 if it has none.
     indices: NumberColumn,
     pub(crate) starts: TextColumn,
     pub(crate) ends: TextColumn,
     pub(crate) durations: TextColumn,
-    /// Whole numbers of events are not kept twice. An event's time is this offset plus the number times
-    /// this factor.
+    /// The offset and the factor that recover an event's written time, so that whole numbers are
+    /// not kept twice. An event's time is the offset plus the written number times the factor.
     pub(crate) scale_of_events: Option<(u64, u64)>,
     pub(crate) client_field: Option<String>,
 }
 
 impl Spellings {
-    /// Returns the number of the new record.
+    /// Adds a record with this `index` field, and returns its number.
     pub(crate) fn add_record(&mut self, index: Option<u64>) -> u32 {
         self.indices
             .push(index.map_or(0, |it| it.saturating_add(1)))
@@ -155,6 +156,7 @@ impl Spellings {
         self.indices.get(source.record).checked_sub(1)
     }
 
+    /// Recovers the number that the file wrote for an event's time.
     fn number_of(&self, time: u64) -> Option<String> {
         let (offset, factor) = self.scale_of_events?;
         let number = time.checked_sub(offset)? / factor;
@@ -188,6 +190,7 @@ impl History {
                 .get(last.record)
                 .or_else(|| spellings.number_of(ended));
         }
+        // A single record for both events may have a duration.
         if last.is_some() && other.is_none() {
             origin.duration = spellings.durations.get(first.record);
         } else if origin.start.is_none() {
@@ -205,17 +208,20 @@ impl History {
         }
     }
 
-    /// Whether the file is another tool's, so that its events may have other indices and times there.
+    /// Returns true if the file is another tool's, so that its events may have other indices and
+    /// times there.
     pub fn is_imported(&self) -> bool {
         self.spellings.is_some()
     }
 
-    /// Whether the meanings of the file's fields were inferred, because no tool documents them.
+    /// Returns true if the meanings of the file's fields were inferred, because no tool documents
+    /// them.
     pub fn has_own_layout(&self) -> bool {
         self.has_own_layout
     }
 
-    /// Whether it is another tool's file with one record for each call, whose lines show no order of events.
+    /// Returns true for another tool's file with one record for each call, whose lines show no
+    /// order of events.
     pub fn has_whole_calls(&self) -> bool {
         let spellings = self.spellings.as_ref();
         spellings.is_some_and(|it| it.scale_of_events.is_none())

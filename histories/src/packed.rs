@@ -27,7 +27,7 @@ struct PackedLists {
     events: Vec<PackedEvent>,
     pairs: Vec<Pair>,
     sources: SourceList,
-    /// The first is that of events without one. So is the first error.
+    /// The distinct keys. Entry 0 is for events without a key, and likewise in `errors`.
     keys: Vec<Option<Value>>,
     errors: Vec<Option<String>>,
     functions: Vec<String>,
@@ -36,7 +36,7 @@ struct PackedLists {
     values: Vec<Value>,
 }
 
-/// Numbers are positions in the lists of the history.
+/// An event in 32 bytes. Its numbers are positions in the lists of the history.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PackedEvent {
     pub(crate) time: u64,
@@ -50,6 +50,7 @@ pub(crate) struct PackedEvent {
     node: u8,
 }
 
+/// The encoding of an event's value in its two words.
 #[derive(Clone, Copy, Debug)]
 enum ValueForm {
     Null,
@@ -69,7 +70,7 @@ pub struct EventView<'a> {
     pub f: &'a str,
     /// The key.
     pub key: Option<&'a Value>,
-    /// The argument or the answer.
+    /// The argument or the response.
     pub value: Cow<'a, Value>,
 }
 
@@ -136,12 +137,12 @@ impl PackedHistory {
         &self.lists.keys
     }
 
-    /// The position of that event's operation in [`PackedHistory::functions`].
+    /// Returns the position in [`PackedHistory::functions`] of the operation at `place`.
     pub fn function_number(&self, place: u32) -> usize {
         self.lists.events[place as usize].function.into()
     }
 
-    /// A number for that event's node.
+    /// Returns a number for the node of the event at `place`.
     pub fn node_number(&self, place: u32) -> usize {
         self.lists.events[place as usize].node.into()
     }
@@ -177,7 +178,7 @@ impl PackedHistory {
         Some(self.origin(index)?.line)
     }
 
-    /// The same with its file.
+    /// Returns the line and the file of the event with this index.
     pub fn origin(&self, index: u64) -> Option<Origin> {
         let place = index.checked_sub(self.lists.first_index)?.try_into().ok()?;
         let line = self.lists.sources.of_event(place).line as usize;
@@ -198,7 +199,7 @@ impl PackedHistory {
         }
     }
 
-    /// Whether the whole history could be read within a limit on memory.
+    /// Returns true if the whole history could be read within a limit on memory.
     pub fn fits_whole_into(&self, memory: usize) -> bool {
         self.text_bytes
             .saturating_mul(crate::limits::MEMORY_PER_BYTE)

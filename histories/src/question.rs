@@ -1,4 +1,5 @@
-//! What a file leaves open, and the answers that its user can give.
+//! Questions about a file that has several possible readings, and the answers that the user can
+//! give.
 //!
 //! An answer is data, so that a program can try it. It is displayed as the flags that say the same.
 
@@ -8,7 +9,7 @@ use crate::escape::shell_flag;
 use crate::formats::RealOrder;
 use crate::{Kind, Nil, OpenQuestion, Value};
 
-/// One thing that is said about a file.
+/// One statement about how to read a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Choice {
@@ -18,13 +19,13 @@ pub enum Choice {
     Operation(String, String),
     /// A word for an outcome, and [what it stands for](crate::Meanings::say).
     Outcome(String, Kind),
-    /// Whether a line that repeats another is left out.
+    /// True if a line that repeats another is left out.
     DropsRepeats(bool),
-    /// Which order of a log of events is real.
+    /// The real order of a log of events.
     Order(RealOrder),
-    /// What a read of nil has found.
+    /// The meaning of a read of nil.
     Nil(Nil),
-    /// What the keys held at first; `None` if that is unknown.
+    /// The initial value of the keys; `None` if that is unknown.
     Initial(Option<Value>),
     /// The name of the specification.
     Spec(String),
@@ -34,32 +35,33 @@ pub enum Choice {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Answer {
-    /// Of two about the same thing, the later one counts.
+    /// The choices. Of two about the same thing, the later one counts.
     pub choices: Vec<Choice>,
 }
 
-/// Something that a file leaves open.
+/// A question about how to read a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Question {
     /// A whole question if the file cannot be read without an answer. Otherwise, it completes the
     /// sentence "The verdict depends on …".
     pub topic: String,
-    /// A history that has this question was read as the first one says.
+    /// The possible answers. A history that has this question was read as the first one says.
     pub answers: Vec<Answer>,
-    /// Whether it matters only if the history is valid, or only if it is invalid.
+    /// `Some(true)` if the question matters only for a valid history, and `Some(false)` if only for
+    /// an invalid one.
     pub if_valid: Option<bool>,
-    /// Whether other answers are possible, so that the listed ones cannot settle it.
+    /// True if other answers are possible, so that the listed ones cannot settle the question.
     pub is_open_ended: bool,
 }
 
 impl Choice {
-    /// The field `name` has this meaning.
+    /// Creates the choice that the field `name` has this meaning.
     pub fn field(name: &str, meaning: &str) -> Choice {
         Choice::Field(name.to_owned(), meaning.to_owned())
     }
 
-    /// The operation `word` is this one.
+    /// Creates the choice that the file's operation `word` is the operation `meaning`.
     pub fn operation(word: &str, meaning: &str) -> Choice {
         Choice::Operation(word.to_owned(), meaning.to_owned())
     }
@@ -88,14 +90,15 @@ impl fmt::Display for Choice {
 }
 
 impl Answer {
-    /// This answer, and then another.
+    /// Appends the choices of another answer.
     #[must_use]
     pub fn and(mut self, more: &Answer) -> Answer {
         self.choices.extend_from_slice(&more.choices);
         self
     }
 
-    /// Whether it makes the outcome of some operations unknown, which excuses much.
+    /// Returns true if the answer makes the outcome of some operations unknown, which excuses many
+    /// violations.
     pub fn casts_doubt(&self) -> bool {
         let mut choices = self.choices.iter();
         choices.any(|it| matches!(it, Choice::Outcome(_, Kind::Info)))
@@ -123,7 +126,7 @@ impl fmt::Display for Answer {
 }
 
 impl Question {
-    /// A question that matters for either verdict, with all its answers.
+    /// Creates a question that matters for either verdict, with all its answers.
     pub fn new(topic: impl Into<String>, answers: impl IntoIterator<Item: Into<Answer>>) -> Self {
         Question {
             topic: topic.into(),
@@ -133,12 +136,12 @@ impl Question {
         }
     }
 
-    /// A doubt that no flag can settle.
+    /// Creates a doubt about one verdict that no flag can settle.
     pub(crate) fn without_answers(topic: impl Into<String>, is_valid: bool) -> Self {
         Question::new(topic, Vec::<Answer>::new()).limited_to(is_valid, true)
     }
 
-    /// The same question, for one verdict only.
+    /// Limits the question to one verdict.
     #[must_use]
     pub fn limited_to(mut self, is_valid: bool, is_open_ended: bool) -> Self {
         (self.if_valid, self.is_open_ended) = (Some(is_valid), is_open_ended);

@@ -108,6 +108,7 @@ impl Recorder {
     }
 
     fn record_invocation(&self, event: Event, write: WriteEvent) -> io::Result<Invocation> {
+        // Keep the fields that the completion will repeat.
         let mut shared = Event::new(event.process, event.kind, &event.f, Value::Null);
         shared.key.clone_from(&event.key);
         self.record_with(event, write)?;

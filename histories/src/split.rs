@@ -7,14 +7,14 @@ use std::collections::{BTreeSet, HashMap};
 use crate::synonyms::normalize;
 use crate::{Event, History, HistoryError, Kind, Pair, Process, Value};
 
-/// The most operations that splitting may add.
+/// The maximum number of operations that splitting may add.
 const PARTS_MAX: usize = 5_000_000;
 
-/// One part of an operation: its name, its key and its answer.
+/// One part of an operation: its name, its key and its response.
 type OpPart = (&'static str, Option<Value>, Value);
 
-/// Replaces each operation for which `parts` returns some. If it also returns true, they follow each
-/// other at the operation's end.
+/// Replaces each operation by the parts that `parts` returns for it, if any. The parts are
+/// concurrent. If `parts` also returns true, they follow each other at the operation's end instead.
 fn replace(
     history: &mut History,
     parts: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, bool)>,
@@ -34,6 +34,7 @@ fn replace(
         replaced.extend([begun].into_iter().chain(ended).map(|at| (at, Vec::new())));
         for (number, (f, key, value)) in parts.into_iter().enumerate() {
             let mut process = begin.process;
+            // Each further part needs a process of its own, which keeps the client's name.
             if let (1.., Process::Client(client)) = (number, process) {
                 let name = history.clients.get(&client).cloned();
                 let name = name.unwrap_or(client.to_string());
@@ -92,7 +93,7 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
             _ if begin.f != "dequeue" => return None,
             Some(end) if end.value.as_list()?.is_empty() => vec![Value::Null],
             Some(end) => end.value.as_list()?.to_vec(),
-            // It may have taken a whole batch.
+            // A dequeue of unknown outcome may have taken a whole batch.
             None => vec![Value::Null; longest.max(1)],
         };
         // Concurrent parts would hide that the batch is in the wrong order.
@@ -128,6 +129,7 @@ pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryErro
             Some(end) => ("get", Some(end.value.as_map()?)),
             None => ("get", None),
         };
+        // A `get_all` may also return keys that no other operation has.
         let listed = found.into_iter().flat_map(|it| it.keys());
         let others = listed.filter(|it| !names.contains(*it)).cloned();
         let all = keys.iter().cloned().chain(others.map(Value::Text));

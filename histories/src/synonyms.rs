@@ -1,4 +1,5 @@
-//! The words that people and their tools use, from `words.txt`.
+//! Looks up the words that people and their tools use, in `words.txt`. That file has several named
+//! lists, such as `field` or `outcome`, each of which groups words by their meaning.
 
 use std::sync::LazyLock;
 
@@ -16,6 +17,7 @@ static WORDS: LazyLock<WordLists> = LazyLock::new(|| {
     let (mut all, mut head) = (WordLists::default(), "");
     let lines = include_str!("words.txt").lines();
     for mut line in lines.filter(|line| !line.starts_with('#')) {
+        // A line without a heading continues the previous one.
         (head, line) = line.split_once(": ").unwrap_or((head, line));
         let (list, what) = head.split_once(' ').unwrap_or((head, ""));
         for word in line.split_whitespace() {
@@ -26,17 +28,17 @@ static WORDS: LazyLock<WordLists> = LazyLock::new(|| {
     all
 });
 
-/// Every word of a list, with what it means.
+/// Returns every word of a list, as `(meaning, word)`.
 pub(crate) fn words_in(list: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
     WORDS.lists[list].iter().copied()
 }
 
-/// The first meaning of a plain word in a list.
+/// Returns the first meaning of a normalised word in a list.
 pub(crate) fn meaning(list: &str, word: &str) -> Option<&'static str> {
     WORDS.meanings.get(&(list, word)).map(|all| all[0])
 }
 
-/// Whether a plain word means this in a list.
+/// Returns true if a normalised word has the meaning `what` in a list.
 pub(crate) fn means(list: &str, what: &str, word: &str) -> bool {
     let meanings = WORDS.meanings.get(&(list, word));
     meanings.is_some_and(|all| all.contains(&what))
@@ -47,7 +49,8 @@ pub(crate) fn matches(list: &str, what: &str, word: &str) -> bool {
     means(list, what, &normalize(word))
 }
 
-/// A word in small letters, without what parts words.
+/// Returns a word in lower case, with only its letters and digits. A word without any is only
+/// trimmed.
 pub(crate) fn normalize(word: &str) -> String {
     if word.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return word.to_ascii_lowercase();

@@ -12,8 +12,8 @@
 //! `["append", key, value]` for a list, `["w", key, value]` for a register, and `["r", key, null]`.
 //! In a completion, each read has the value that it returned.
 //!
-//! Most reads of a list return a prefix of what later ones return. So a key has the longest list
-//! that was read, and a read only has the length of its prefix.
+//! Most reads of a list return a prefix of what later reads return. So a key stores the longest
+//! list that was read, and a read only stores the length of its prefix.
 
 pub mod atoms;
 mod builder;
@@ -43,8 +43,8 @@ pub struct TransactionFile {
     pub transactions: Transactions,
 }
 
-/// How much more text fits into the memory limit here than as a [`History`]: a byte of text takes
-/// less than one byte here, and several there.
+/// The factor by which more text fits into the memory limit here than as a [`History`]. A byte of
+/// text takes less than one byte here, and several there.
 const MEMORY_FACTOR: usize = 5;
 
 /// Reads a file that contains only transactions, with one event per line. For any other file it
@@ -92,10 +92,10 @@ pub struct Transactions {
     pub nil: Nil,
     /// The numbers of the clients in the history.
     pub clients: Vec<u64>,
-    /// Whether only the lines of their file order some of them. A violation is then no verdict: read the
-    /// file as a history.
+    /// True if only the lines of the file order some transactions. A violation is then not certain:
+    /// read the file as a history.
     pub is_order_guessed: bool,
-    /// The first line of each, if they are from a file of sessions.
+    /// The first line of each transaction, if they are from a file of sessions.
     pub(crate) lines: NumberColumn,
     /// Lists that were read and are not prefixes of the longest one of their key.
     others: Vec<Box<[Atom]>>,
@@ -105,13 +105,13 @@ pub struct Transactions {
 /// A transaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Txn {
-    /// Its client, as an index into [`Transactions::clients`].
+    /// The transaction's client, as an index into [`Transactions::clients`].
     pub process: u32,
-    /// Its first micro-operation.
+    /// The position of the first micro-operation.
     first: u32,
-    /// Its outcome.
+    /// The outcome.
     pub fate: TxnOutcome,
-    /// The index of its invocation.
+    /// The index of the invocation.
     pub invoked: u64,
     completed: u64,
 }
@@ -119,7 +119,7 @@ pub struct Txn {
 impl Txn {
     const NEVER: u64 = u64::MAX;
 
-    /// The index of its completion, if that proves which transactions came later.
+    /// Returns the index of the completion, if that proves which transactions came later.
     pub fn completed(&self) -> Option<u64> {
         Some(self.completed).filter(|&at| at != Txn::NEVER)
     }
@@ -128,22 +128,22 @@ impl Txn {
 /// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TxnOutcome {
-    /// It took effect.
+    /// The transaction took effect.
     Committed,
-    /// It did not take effect, and never will.
+    /// The transaction did not take effect, and never will.
     Aborted,
-    /// It may have taken effect.
+    /// The transaction may have taken effect.
     Open,
 }
 
 /// A key.
 #[derive(Clone, Debug)]
 pub struct Key {
-    /// Its name.
+    /// The key's name.
     pub name: Atom,
-    /// Its type, if a write, an append or a read of a list shows it.
+    /// The key's type, if a write, an append or a read of a list shows it.
     pub holds: Option<KeyType>,
-    /// The longest list that was read of it.
+    /// The longest list that was read from the key.
     longest: Vec<Atom>,
 }
 
@@ -159,12 +159,13 @@ pub enum KeyType {
 /// A micro-operation.
 #[derive(Clone, Copy, Debug)]
 pub struct Micro {
-    /// Its key, by number.
+    /// The key, by number.
     pub key: u32,
     tag: MicroTag,
     value: Atom,
 }
 
+/// Says what a micro-operation does, and how to interpret its `value`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum MicroTag {
     Writes,
@@ -172,18 +173,18 @@ enum MicroTag {
     Reads,
     SawNothing,
     SawValue,
-    /// The number of elements of the longest list that it saw.
+    /// A read of a prefix of the key's longest list. `value` is its length.
     SawBeginning,
-    /// One of the other lists.
+    /// A read of another list. `value` is its position in `others`.
     SawOther,
 }
 
 /// The effect of a micro-operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MicroEffect<'a> {
-    /// It reads.
+    /// A read, with its result.
     Reads(ReadResult<'a>),
-    /// It writes or appends a value.
+    /// A write or an append of a value.
     Writes(Atom),
 }
 
@@ -201,7 +202,8 @@ pub enum ReadResult<'a> {
 }
 
 impl Transactions {
-    /// The transactions of a history; an error if a client's operation is not a transaction.
+    /// Collects the transactions of a history. Returns an error if a client's operation is not a
+    /// transaction.
     pub fn of(history: &History) -> Result<Self, HistoryError> {
         let mut collecting = TxnBuilder::new(&history.header);
         for pair in history.pairs()? {
@@ -237,7 +239,7 @@ impl Transactions {
         self.txns.partition_point(|txn| txn.first <= place) as u32 - 1
     }
 
-    /// Whether a micro-operation writes.
+    /// Returns true if a micro-operation writes.
     #[inline]
     pub fn is_write(&self, place: u32) -> bool {
         self.micros[place as usize].tag == MicroTag::Writes
@@ -260,7 +262,7 @@ impl Transactions {
         })
     }
 
-    /// Whether a key is a list.
+    /// Returns true if a key is a list.
     #[inline]
     pub fn is_list(&self, key: u32) -> bool {
         self.keys[key as usize].holds == Some(KeyType::List)
@@ -323,7 +325,7 @@ mod tests {
     use crate::generate::transactions::{Isolation, Object, Shape, history};
     use crate::{Format, WriteFormat, formats};
 
-    /// Everything that can be asked of them.
+    /// Describes the transactions through all their accessors, for comparison.
     fn told(all: &Transactions) -> Vec<String> {
         let txns = (0..).zip(&all.txns).map(|(number, txn)| {
             let micros = all.micros_of(number).map(|place| {
@@ -342,7 +344,7 @@ mod tests {
     }
 
     proptest! {
-        /// A text says the same with a history in between and without.
+        /// The fast reader finds the same transactions as reading a history first.
         #[test]
         fn plain_texts_need_no_history(script in prop::collection::vec(any::<u32>(), 0..120), object in 0..2_usize, isolation in 0..2_usize) {
             let object = [Object::Lists, Object::Registers][object];
@@ -352,7 +354,7 @@ mod tests {
             for (written, format) in [(WriteFormat::Jsonl, Format::Jsonl), (WriteFormat::Edn, Format::Edn)] {
                 let mut text = Vec::new();
                 made.write_as(written, &mut text).expect("written");
-                // Without the header, as Jepsen writes it.
+                // Drop the header, as Jepsen has none.
                 let begins = match format {
                     Format::Edn => 1 + text.iter().position(|&byte| byte == b'\n').expect("a line"),
                     _ => 0,
@@ -367,7 +369,8 @@ mod tests {
     }
 
     proptest! {
-        /// The same of a text that says no times, also where transactions take turns in it.
+        /// The fast reader also agrees on a file without times, even if its transactions are
+        /// interleaved.
         #[test]
         fn sessions_need_no_history(lines in prop::collection::vec((0..2_u8, 0..3_u8, 0..4_u8, 0..3_u8, -1..4_i8), 0..30)) {
             let line = |(act, key, value, session, txn): &(u8, u8, u8, u8, i8)| {

@@ -31,7 +31,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// A text, or the digits of a wide number.
+    /// Returns a text, or the digits of a wide number.
     #[inline]
     pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
@@ -40,7 +40,7 @@ impl Value {
         }
     }
 
-    /// The elements, if it is a list.
+    /// Returns the elements, if the value is a list.
     pub fn as_list(&self) -> Option<&[Value]> {
         match self {
             Value::List(all) => Some(all),
@@ -66,7 +66,7 @@ impl Value {
         self.as_map()?.get(name)
     }
 
-    /// A text without quotes, or any other value as JSON.
+    /// Returns a text without quotes, or any other value as JSON.
     pub fn to_text(&self) -> String {
         self.as_text()
             .map_or_else(|| self.to_string(), str::to_owned)
@@ -155,7 +155,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
         Ok(i64::try_from(value).map_or_else(as_wide, Value::Int))
     }
 
-    // The parser may have rounded it. `numbers::from_json` prevents that.
+    // The parser may have rounded the number. `numbers::from_json` prevents that.
     fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
         Ok(Value::from_float(value))
     }

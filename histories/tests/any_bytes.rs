@@ -1,12 +1,12 @@
-//! Whatever a file holds, a reader makes a history of it or says where it is
-//! wrong. `cargo fuzz` asks the same for longer; see `fuzz/`.
+//! Tests that a reader turns any bytes into a history, or says where they are wrong. `cargo fuzz`
+//! tests the same for longer; see `fuzz/`.
 
 use std::path::Path;
 
 use proptest::prelude::*;
 use tribunal_histories::{Format, History, HistoryError, WriteFormat, formats};
 
-/// A file of each format.
+/// Returns a sample file of a format.
 fn sample(format: Format) -> &'static [u8] {
     match format {
         Format::Jsonl => include_bytes!("formats/ours.jsonl"),
@@ -25,7 +25,7 @@ fn sample(format: Format) -> &'static [u8] {
     }
 }
 
-/// Reads bytes, and whatever can be done with what they are.
+/// Reads bytes as a history, and exercises the result or checks the error.
 fn read(format: Format, bytes: &[u8]) -> Result<(), TestCaseError> {
     let history = match formats::read(bytes, Path::new("h"), format) {
         Ok(history) => history,
@@ -36,7 +36,7 @@ fn read(format: Format, bytes: &[u8]) -> Result<(), TestCaseError> {
             let ends_line = |byte: &&u8| matches!(byte, b'\n' | b'\r');
             let lines = bytes.iter().filter(ends_line).count();
             prop_assert!(line >= 1 && line <= lines + 2, "line {line} of {lines}");
-            // What is not in UTF-8 is longer there.
+            // A byte that is not UTF-8 can become up to three bytes.
             prop_assert!(
                 column >= 1 && column <= 3 * bytes.len() + 1,
                 "column {column}"
@@ -60,7 +60,7 @@ fn read(format: Format, bytes: &[u8]) -> Result<(), TestCaseError> {
     Ok(())
 }
 
-/// What is done to a file: where, to how many bytes, and what with.
+/// A mutation of a file, with its position, and its length or its bytes.
 #[derive(Clone, Debug)]
 enum Change {
     Remove(usize, usize),
@@ -157,11 +157,11 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn what_is_too_long_or_too_deep_is_refused_and_not_held() {
-        /// So many bytes, made while they are read.
+        /// A source that generates its bytes while they are read.
         struct Endless(&'static [u8], usize);
         impl std::io::Read for Endless {
             fn read(&mut self, into: &mut [u8]) -> std::io::Result<usize> {
-                // Its last byte goes on for ever.
+                // The last byte repeats forever.
                 let left = &self.0[self.1.min(self.0.len() - 1)..];
                 let count = left.len().min(into.len());
                 into[..count].copy_from_slice(&left[..count]);

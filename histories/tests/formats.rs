@@ -1,4 +1,4 @@
-//! Files of every format, read; each in the style of its tool, made by hand.
+//! Reads a sample file of every format. The samples imitate the style of each tool.
 
 use std::path::{Path, PathBuf};
 
@@ -20,7 +20,7 @@ fn open(name: &str) -> (Format, History) {
     (format, input.read(format).expect("a history"))
 }
 
-/// The header in brief, and each event on a line.
+/// Formats the header in brief, and each event on a line.
 fn shown(history: &History) -> String {
     let header = &history.header;
     let mut text = format!(
@@ -65,7 +65,7 @@ fn reads(name: &str, format: Format, expected: &Expect) {
     assert_eq!(guessed, format, "{name}");
     history.operations().expect("operations");
     expected.assert_eq(&shown(&history));
-    // Written and read again it is the same.
+    // Writing the history and reading it again must give the same.
     for (written, format) in [
         (WriteFormat::Jsonl, Format::Jsonl),
         (WriteFormat::Edn, Format::Edn),
@@ -196,7 +196,7 @@ fn calls_with_a_begin_and_an_end() {
     );
 }
 
-/// Reads operations in EDN; each event in brief, and how they were taken.
+/// Reads operations in EDN. Returns each event in brief, and the notes on how they were read.
 fn taken(text: &str) -> String {
     let history = formats::read(text.as_bytes(), Path::new("h"), Format::Edn);
     let history = history.unwrap_or_else(|error| panic!("{error}"));
@@ -219,7 +219,7 @@ fn what_people_leave_out_has_one_sensible_reading() {
         no operation names its process, so all count as one client's
     "#]]
     .assert_eq(&taken(one));
-    // Ends alone: of named processes, and of none.
+    // Only completions: first with named processes, then without.
     let ends = "{:type :ok, :process 0, :value [[:append :x 1]]}
                 {:type :ok, :process 0, :value [[:r :x [1 2]]]}
                 {:type :ok, :process 1, :value [[:append :x 2]]}";
@@ -244,7 +244,7 @@ fn what_people_leave_out_has_one_sensible_reading() {
         operations have no start: all may have overlapped
     "#]]
     .assert_eq(&taken(ends));
-    // A process that goes on.
+    // A process that continues after `info`.
     let goes_on = "{:type :invoke, :f :write, :value 1, :process 0}
                    {:type :info, :f :write, :value 1, :process 0}
                    {:type :invoke, :f :read, :process 0} {:type :ok, :f :read, :value 1, :process 0}";
@@ -331,7 +331,7 @@ fn operations_of_etcd() {
     );
 }
 
-/// What became of the only write in this record, and what was told of it.
+/// Returns the outcome and the value of the last event in these JSON records.
 fn outcome(record: &str) -> Result<(Kind, Value), String> {
     let read = formats::read(record.as_bytes(), Path::new("h"), Format::Json);
     let history = read.map_err(|error| error.to_string())?;
@@ -440,7 +440,7 @@ fn answers_that_hold_the_value() {
         let (_, told) = outcome(&cas).expect(answer);
         assert_eq!(told != Value::Bool(false), held, "{answer}");
     }
-    // Somebody writes such objects.
+    // An object is a plain value if some client writes such objects.
     let object = r#"{"value":9}"#;
     let both = format!(
         r#"{{"op":"write","value":{object},"start":1,"end":2}} {{"op":"read","result":{object},"start":3,"end":4}}"#
@@ -476,7 +476,7 @@ fn logs_that_were_joined_are_put_into_the_order_of_their_times() {
 
 #[test]
 fn files_of_knossos() {
-    // They look like any EDN; only who reads them can say that they are not.
+    // Knossos's files look like any EDN, so the user has to name the format.
     reads(
         "knossos.edn",
         Format::Edn,
@@ -614,7 +614,7 @@ fn histories_of_polylin_and_fptlin() {
     );
 }
 
-/// What is wrong with a text.
+/// Asserts the error for a malformed text.
 fn refused(format: Format, text: &str, expected: &Expect) {
     let read = formats::read(text.as_bytes(), Path::new("h"), format);
     let error = read
@@ -840,7 +840,7 @@ fn operations_that_touch_are_concurrent_unless_one_process_has_both() {
         order("# stack\n0 push 1 0 5\n0 push 2 5 9\n1 push 3 5 5\n"),
         "1< 3< >1 2< >3 >2"
     );
-    // Both processes in order would also order the calls of different ones.
+    // Keeping both processes in order would also order the calls of different processes.
     assert_eq!(
         order("# stack\n0 push 1 0 5\n0 push 2 5 9\n1 push 3 1 5\n1 push 4 5 8\n"),
         "1< 3< 4< 2< >1 >3 >4 >2"
@@ -874,7 +874,7 @@ fn a_format_is_guessed_from_the_first_line_that_shows_it() {
     is("r(1,0,0,0)\n", "h.csv", Format::Plume);
     is("// [1] call\n---\n[a_1==? b:=2]\n", "h", Format::Dbcop);
     is("[:x 1]", "h", Format::Edn);
-    // Nothing shows it; the name may.
+    // If the content does not show the format, the name may.
     is("", "h.edn", Format::Edn);
     is("[", "h.json", Format::Json);
     is("\u{0}?", "h.hist", Format::Limo);

@@ -1,4 +1,4 @@
-//! What the crate promises of files, in one program: there is one to build.
+//! The crate's integration tests, in one program so that only one is built.
 
 mod any_bytes;
 mod formats;

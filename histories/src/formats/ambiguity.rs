@@ -1,4 +1,7 @@
-//! Questions about a file, with their answers.
+//! Builds the questions that Tribunal asks when a file has several possible readings.
+//!
+//! Each question is returned as the error `Ambiguous`, with the answers that the user can choose
+//! from. A function that finds nothing to ask returns `Ok`.
 
 use super::fields::{IgnoredFields, OpRecord};
 use super::ignored::{Column, columns};
@@ -7,21 +10,21 @@ use super::source::{ParseResult, Position};
 use super::times;
 use crate::{Answer, Choice, Kind, Value, objects, synonyms};
 
-/// Longer texts are no words to ask for.
+/// The maximum number of characters of a word that a question quotes.
 const WORD_MAX: usize = 60;
 
-/// As much of a text as is asked for.
+/// Cuts a text to `WORD_MAX` characters.
 pub(super) fn truncate(text: &str) -> &str {
     let end = text.char_indices().nth(WORD_MAX);
     &text[..end.map_or(text.len(), |(at, _)| at)]
 }
 
-/// The beginning of a value as JSON.
+/// Returns the beginning of a value as JSON.
 pub(super) fn abbreviate(value: &Value) -> String {
     truncate(&value.to_string()).to_owned()
 }
 
-/// Asks what a word means.
+/// Asks which outcome a word means: ok, fail or info.
 pub(super) fn ask_outcome<T>(place: Position, of: &str, word: &str) -> ParseResult<T> {
     let brief = truncate(word);
     let kinds = [Kind::Ok, Kind::Fail, Kind::Info];
@@ -33,7 +36,7 @@ pub(super) fn ask_outcome<T>(place: Position, of: &str, word: &str) -> ParseResu
     Err(Ambiguous(place, question, answers.into()))
 }
 
-/// Asks what operations are that have numbers, or true and false, for names.
+/// Asks what the operations do whose names are numbers, or true and false.
 pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResult<T> {
     let all: &[&[&str]] = match names.len() {
         1 => &[&["read"], &["write"], &["cas"], &["append"]],
@@ -63,13 +66,13 @@ pub(super) fn fields_answer<'a>(meanings: impl IntoIterator<Item = (&'a str, &'a
     meanings.map(|(name, it)| Choice::field(name, it)).collect()
 }
 
-/// Asks which of these meanings a field has.
+/// Asks which of the meanings in `all` the field `name` has.
 pub(super) fn ask_meaning<T>(at: Position, text: &str, name: &str, all: &[&str]) -> ParseResult<T> {
     let answers = all.iter().map(|meaning| field_answer(name, meaning));
     Err(Ambiguous(at, text.to_owned(), answers.collect()))
 }
 
-/// Asks which of these fields has a meaning, if there are any.
+/// Asks which of the fields `names` has a meaning, unless there are none.
 fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> ParseResult<()> {
     if names.is_empty() {
         return Ok(());
@@ -82,7 +85,7 @@ fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> 
     Err(Ambiguous(place, question.to_owned(), answers))
 }
 
-/// Asks for the field with the value or the answer that no `f` has.
+/// Asks which field holds the value or the response, when no operation named `f` has one.
 pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> ParseResult<()> {
     let mut fields = columns(records);
     let is_of_f = |(at, _): &(usize, &Value)| records[*at].f == f;
@@ -101,7 +104,7 @@ pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> P
     ask_which(place, &question, &names, known)
 }
 
-/// The names of the fields that fit; only the likely ones, if there are any.
+/// Returns the names of the fields that fit; only the likely ones, if there are any.
 fn candidates(
     fields: &IgnoredFields,
     fits: fn(&Value) -> bool,
@@ -128,6 +131,7 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
         return ask_meaning(place, &question, one, &["start", "end", "instant"]);
     }
     let answer = |start, end| fields_answer([(start, "start"), (end, "end")]);
+    // Offer neighbouring fields as start and end, in both orders.
     let neighbours = names.windows(2).take(4);
     let answers = neighbours.flat_map(|it| [answer(it[0], it[1]), answer(it[1], it[0])]);
     let question = format!(
@@ -140,7 +144,7 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
     }
 }
 
-/// Asks which field tells when operations ended, if one may.
+/// Asks which field holds the end times of operations, if there is a candidate.
 pub(super) fn ask_for_ends(records: &[OpRecord], place: Position) -> ParseResult<()> {
     let is_time =
         |it: &&Column| !it.repeats() && it.cells.iter().any(|it| times::parse_time(it.1).is_some());
@@ -150,7 +154,7 @@ pub(super) fn ask_for_ends(records: &[OpRecord], place: Position) -> ParseResult
     ask_which(place, question, &names, "end")
 }
 
-/// Asks which of a record's fields names the operation, if one may.
+/// Asks which of a record's fields names the operation, if there is a candidate.
 pub(super) fn ask_for_function(place: Position, fields: &IgnoredFields) -> ParseResult<()> {
     let is_word = |value: &Value| value.as_text().is_some_and(|word| !word.contains(' '));
     let names = candidates(fields, is_word, |_, it| objects::is_known(&it.to_text()));
@@ -158,7 +162,7 @@ pub(super) fn ask_for_function(place: Position, fields: &IgnoredFields) -> Parse
     ask_which(place, question, &names, "op")
 }
 
-/// Asks which field says who did what, if one may.
+/// Asks which field names the client, if there is a candidate.
 pub(super) fn ask_for_clients(records: &[OpRecord], place: Position) -> ParseResult<()> {
     let question =
         "operations overlap, so they come from several clients; which field names the client?";

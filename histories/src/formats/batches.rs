@@ -1,10 +1,11 @@
 //! Takes a long file of registers through the passes of [`import`] in batches, and packs each batch.
 //!
-//! The first batch decides what the fields mean. Each later one must lead to the same [`Decisions`].
-//! If it does not, or if a record needs the whole file, as a retry does, the file is not packed. It is
-//! then read whole, so batches never change an event. In this module, `None` means just that.
+//! The first batch decides what the fields mean. Each later batch must lead to the same
+//! [`Decisions`]. If it does not, or if a record needs the whole file, as a retry does, the file is
+//! not packed. It is then read whole, so batches never change an event. In this module, `None`
+//! means "read the file whole instead".
 //!
-//! So a long history of registers is never whole in memory, unless it is a log with:
+//! So a long history of registers is never in memory all at once, unless it is a log with:
 //!
 //! - later records that change the meaning of the first batch, such as a plain value among `[key value]` pairs;
 //! - ids of requests on retries or on repeated lines, expiring keys, or lists or encoded responses as values;
@@ -38,20 +39,21 @@ use crate::origin::Source;
 use crate::packed::Packer;
 use crate::{Event, History, Kind, OpenQuestion, Process, Value, split};
 
-/// Enough to show the habits of a file, and few enough to stay in the processor's cache.
+/// The number of records in a batch: enough to show the conventions of a file, and few enough to
+/// stay in the processor's cache.
 pub(super) const BATCH_RECORDS: usize = 1024;
 
-/// What the passes have concluded from many records together.
+/// The conclusions that the passes draw from many records together.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Decisions {
     pub(super) is_jepsens: bool,
-    /// Values are `[key value]`.
+    /// True if values are `[key value]`.
     pub(super) has_tuples: bool,
-    /// Each record is a whole operation.
+    /// True if each record is a whole operation.
     pub(super) are_whole: bool,
-    /// No record names its client.
+    /// True if no record names its client.
     pub(super) has_made_up: bool,
-    /// Starts or ends were filled in from neighbouring operations.
+    /// True if starts or ends were filled in from neighbouring operations.
     pub(super) lacks_ends: bool,
     pub(super) time_scale: (RawTime, RawTime),
     pub(super) duration_scale: Option<DurationScale>,
@@ -61,10 +63,10 @@ pub(super) struct Decisions {
     pub(super) answers: AnswerRules,
 }
 
-/// What the passes need to know about the batches before theirs.
+/// The state that the passes need from the batches before the current one.
 #[derive(Default)]
 pub(super) struct EarlierBatches {
-    /// The begins that have no end yet. They are packed already.
+    /// The invocations that have no completion yet. They are packed already.
     pub(super) open: Vec<OpRecord>,
 }
 
@@ -77,7 +79,8 @@ pub(super) fn pack(
     let mut rows = RowReader::new(notation);
     let mut batches = Batches::new(words);
 
-    // These wait for the next batch, so that the last one is not too short to show anything.
+    // The last records wait for the next batch, so that the final batch is not too short to show
+    // the file's conventions.
     let held_back = stream.batch_records / 4;
     let mut held = Vec::new();
     while import::add_next_row(
@@ -89,7 +92,8 @@ pub(super) fn pack(
             return Ok(None);
         }
 
-        // Open operations go through every batch, so they must not outnumber it.
+        // Open operations are carried through every batch, so a batch must be at least as large as
+        // their number.
         let size = stream.batch_records.max(batches.open_count());
         if batches.parsed.records.len() < size + held_back {
             continue;
@@ -109,9 +113,10 @@ pub(super) fn pack(
     Ok(batches.finish(notes, rows.notation.warnings()))
 }
 
+/// The state of reading one file in batches.
 struct Batches {
     parsed: RecordSet,
-    /// The number of its records whose tuples are split.
+    /// The number of records in `parsed` whose `[key value]` tuples are split.
     split: usize,
     packer: Packer,
     pending: PendingEvents,
@@ -120,10 +125,11 @@ struct Batches {
     remarked: FxHashSet<String>,
     /// The [`possible_conditions`] of all batches.
     conditions: FxHashSet<String>,
-    /// Those of the first batch.
+    /// The decisions of the first batch, which all others must match.
     decisions: Option<Decisions>,
     has_keys: Option<bool>,
-    /// Whether a read has returned a value, and whether one was as it was written.
+    /// True if a read has returned a value. The next field is true if one returned a value exactly
+    /// as it was written.
     has_answer: bool,
     has_written_answer: bool,
     fractions: FractionHabits,
@@ -156,8 +162,8 @@ impl Batches {
         self.parsed.earlier.as_ref().map_or(0, |it| it.open.len())
     }
 
-    /// Once values are known to be tuples, each is split while it is still in the cache. Returns false if
-    /// one is none.
+    /// Splits the new records while they are still in the cache, once values are known to be
+    /// tuples. Returns false if a record has no tuple.
     fn split_new_records(&mut self) -> bool {
         if !self.parsed.decisions.has_tuples {
             return true;
@@ -188,13 +194,14 @@ impl Batches {
         self.note_ignored_fields(&pairs);
         self.pack_records(pairs, carried)?;
 
-        // Another kind of object should not be read twice.
+        // Give up early on a workload other than registers, so that the file is not read twice.
         if is_first {
             self.guess_workload()?;
         }
         Some(())
     }
 
+    /// Pairs the records of the current batch, and resolves their outcomes.
     fn run_passes(&mut self) -> Option<PairedRecords> {
         let (parsed, outline) = (&mut self.parsed, &mut self.packer.outline);
 
@@ -218,6 +225,7 @@ impl Batches {
         Some(pairs)
     }
 
+    /// Notes the batch's ignored fields, and adds its operations to the sample.
     fn note_ignored_fields(&mut self, pairs: &PairedRecords) {
         let mut found = History::default();
         ignored::add_questions(pairs, &self.parsed, &mut found);
@@ -237,14 +245,16 @@ impl Batches {
         outline.warnings.extend(about_marks.ok()?);
         import::ask_about_fields(&pairs, &self.parsed, outline);
 
-        // A single operation that has ignored its condition makes a history invalid.
+        // The sample must show every possible condition, because a single operation whose condition
+        // is ignored makes a history invalid.
         if !self.conditions.is_subset(&possible_conditions(outline)) {
             return None;
         }
         Some(())
     }
 
-    /// The first `carried` records are the open ones of earlier batches.
+    /// Packs the records of a batch, and keeps its open invocations for the next. The first
+    /// `carried` records are the open ones of earlier batches.
     fn pack_records(&mut self, mut pairs: PairedRecords, carried: usize) -> Option<()> {
         let mut has_ended = vec![false; pairs.records.len()];
         for (record, begin) in pairs.records.iter_mut().zip(&pairs.begins).skip(carried) {
@@ -277,7 +287,8 @@ impl Batches {
         Some(())
     }
 
-    /// Whether a record is a client's call on a register, and no other operation can change its meaning.
+    /// Returns true if a record is a client's call on a register, and no other operation can change
+    /// its meaning.
     fn stands_alone(&mut self, record: &OpRecord) -> bool {
         // A list may be a set, a transaction, or a value with its version.
         let is_plain = |value: &Option<Value>| match value {
@@ -290,7 +301,7 @@ impl Batches {
             return false;
         }
 
-        // Among operations with keys, one without may be about all of them.
+        // Among operations with keys, an operation without a key may concern all keys.
         let has_key = record.key.is_some();
         if record.part != End && *self.has_keys.get_or_insert(has_key) != has_key {
             return false;
@@ -329,11 +340,13 @@ impl Batches {
         Some(guessed)
     }
 
+    /// Packs the last batch, and completes the history's header, notes and order.
     fn finish(
         mut self,
         notes_on_rows: Vec<String>,
         warnings_on_rows: Vec<String>,
     ) -> Option<Packer> {
+        // A file that fits into a single batch is not packed.
         self.decisions?;
         if !self.split_new_records() {
             return None;
@@ -365,7 +378,7 @@ impl Batches {
     }
 }
 
-/// The first answer names the fields of a question, and none of their values.
+/// Identifies a question by its first answer, which names its fields and none of their values.
 fn fields_of(question: &OpenQuestion) -> String {
     question.answers.first().unwrap_or(&question.topic).clone()
 }

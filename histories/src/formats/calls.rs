@@ -1,4 +1,4 @@
-//! Makes events of operations whose start and end times are known. [`order`] decides their order.
+//! Turns operations whose start and end times are known into events. [`order`] decides their order.
 
 use super::fields::{OpRecord, is_transaction};
 use super::order::{self, Evidence, SessionMap};
@@ -7,16 +7,17 @@ use crate::objects::is_query;
 use crate::packed::EventParts;
 use crate::{History, Kind, Process, Value};
 
-/// All that decides the positions of an operation's events.
+/// The facts that decide the positions of an operation's events.
 #[derive(Clone, Copy)]
 pub(super) struct CallSpan {
     pub(super) begin: u64,
     pub(super) end: Option<u64>,
     pub(super) client: Option<u64>,
     pub(super) outcome: Kind,
-    /// Whether it follows the previous call of its client, although their times do not prove that.
+    /// True if the call follows the previous call of its client, although their times do not prove
+    /// that.
     pub(super) takes_turn: bool,
-    /// The place of that turn among those of its tick.
+    /// The position of that turn among the turns in the same tick of the clock.
     pub(super) turn_rank: u16,
     /// The position of the operation in its file.
     pub(super) place: u32,
@@ -55,7 +56,7 @@ impl CallSpan {
         }
     }
 
-    /// Its process, after [`order::order_calls`].
+    /// Returns the call's process. Only valid after [`order::order_calls`].
     pub(super) fn process(&self) -> u64 {
         self.client.expect("every call has a process by now")
     }
@@ -113,7 +114,7 @@ pub(super) fn with_event<T>(
     })
 }
 
-/// What was asked of what became of it.
+/// Derives an operation's argument from its result, by removing the values that it read.
 pub(super) fn argument_of(f: &str, result: &Value) -> Value {
     let is_read = |name: &Value| matches!(name, Value::Text(name) if name == "r" || name == "read");
     let invoked = |micro: &Value| match micro {

@@ -23,6 +23,7 @@ pub(super) fn is_dbcop(text: &str) -> bool {
     text::is_text(text) || is_json(text)
 }
 
+/// Returns true if a text begins with a list of sessions of transactions, by itself or in `data`.
 fn is_json(text: &str) -> bool {
     let plain = without_blanks(text, 1 << 9);
     let is_transaction =
@@ -79,7 +80,7 @@ fn parse_sessions(sessions: &Value) -> Option<Transactions> {
     Some(all.finish())
 }
 
-/// Returns true for a write, with the variable and the version.
+/// Parses an event into `(is a write, variable, version)`.
 fn parse_event(event: &Value) -> Option<(bool, &Value, &Value)> {
     match (event.as_list(), event.field("write")) {
         (Some([Value::Text(f), key, version]), _) if f == "r" || f == "w" => {

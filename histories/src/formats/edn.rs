@@ -2,10 +2,10 @@
 //! whole text, nest without a limit (clojure-reader, edn-format), or read only one form (edn-rs).
 //!
 //! A keyword becomes a text with its name, and a set becomes a sorted list. Fractions and large
-//! numbers become texts by default. The keys of a map are texts, keywords and whole numbers. A tagged value
-//! stands for what follows its tag; [`dispatch`] has the exceptions. Characters, symbols and objects
-//! that print no content are not values. The first of them is kept in `invalid`, and the reader of
-//! the field refuses or ignores it.
+//! numbers become texts by default. The keys of a map are texts, keywords and whole numbers. A
+//! tagged value becomes the value after its tag; [`dispatch`] has the exceptions. Characters,
+//! symbols and objects that print no content are not values. The first of them is kept in
+//! `invalid`, and the reader of the field refuses or ignores it.
 
 mod dispatch;
 
@@ -17,6 +17,7 @@ use super::rows::{Invalid, RawField, RawRow, RecordReader, intern_name, refuse_r
 use super::source::{ByteReader, ParseResult, Position, TEXT_MAX, utf8};
 use crate::Value;
 
+/// A streaming reader of EDN values, and of Jepsen's operations as rows.
 pub(super) struct EdnReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
@@ -25,11 +26,12 @@ pub(super) struct EdnReader<R> {
     invalid: Option<Invalid>,
     outer: EdnContainer,
     keeps_numbers: bool,
-    /// Whether an invocation was read, so that rows of other types are completions.
+    /// True if an invocation was read, so that rows of other types are completions.
     has_invocations: bool,
 }
 
-/// What surrounds the operations: nothing in a `Row`, or a list `Until` its closing byte.
+/// The syntax around the operations: none in a `Row`, or a list that lasts `Until` its closing
+/// byte.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EdnContainer {
     Unknown,
@@ -58,6 +60,7 @@ impl<R: Read> EdnReader<R> {
         self
     }
 
+    /// Reads the comment at the current position, if there is one, without its semicolons.
     pub(super) fn first_comment(&mut self) -> ParseResult<Option<String>> {
         if self.source.peek()? != Some(b';') {
             return Ok(None);
@@ -77,6 +80,7 @@ impl<R: Read> EdnReader<R> {
         Ok(self.skip_blanks()?.is_none())
     }
 
+    /// Skips white space, commas and comments, and returns the next byte without consuming it.
     #[inline(always)]
     fn skip_blanks(&mut self) -> ParseResult<Option<u8>> {
         loop {
@@ -98,6 +102,7 @@ impl<R: Read> EdnReader<R> {
                     self.source.advance()
                 }
                 Some(b';') => while self.source.next()?.is_some_and(|byte| byte != b'\n') {},
+                // `#_` discards the value after it.
                 Some(b'#') if self.source.peek_second()? == Some(b'_') => {
                     self.source.advance();
                     self.source.advance();
@@ -108,13 +113,14 @@ impl<R: Read> EdnReader<R> {
         }
     }
 
-    /// Reads something one level deeper.
+    /// Calls `read` one level of nesting deeper, within the limit on depth.
     fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> ParseResult<T>) -> ParseResult<T> {
         self.depth += 1;
         self.source.check_depth(self.depth)?;
         read(self).inspect(|_| self.depth -= 1)
     }
 
+    /// Records a form that cannot be a value, unless an earlier one is recorded.
     fn set_invalid(&mut self, place: Position, found: impl FnOnce() -> String) {
         if self.invalid.is_none() {
             let expected = "nil, true, false, a whole number, a string, a keyword, or a list, \
@@ -163,7 +169,7 @@ impl<R: Read> EdnReader<R> {
         }
     }
 
-    /// Reads the rest of a value that begins with a sign.
+    /// Reads the rest of a value that begins with the punctuation `sign`.
     fn read_after(&mut self, sign: u8, place: Position) -> ParseResult<Value> {
         match sign {
             b'"' => Ok(utf8(self.read_string(place)?, place)?.into()),
@@ -218,13 +224,15 @@ impl<R: Read> EdnReader<R> {
             return Ok(number);
         }
         let is_plain = |byte: u8| byte.is_ascii_digit() || b"+-.".contains(&byte);
+        // Plain decimals and large whole numbers become texts. Other forms, such as ratios, are
+        // invalid.
         if !is_whole && (!digits.contains('.') || !digits.bytes().all(is_plain)) {
             self.set_invalid(place, || format!("the number {digits}"));
         }
         Ok(Value::Text(digits))
     }
 
-    /// Reads a string, from behind its first quote.
+    /// Reads a string whose opening quote is already consumed.
     fn read_string(&mut self, Position { line, .. }: Position) -> ParseResult<&[u8]> {
         let (source, bytes) = (&mut self.source, &mut self.token);
         bytes.clear();
@@ -254,7 +262,7 @@ impl<R: Read> EdnReader<R> {
         Ok(values)
     }
 
-    /// Whether another value follows; otherwise skips `end`.
+    /// Returns true if another value follows; otherwise skips `end`.
     #[inline(always)]
     fn has_element(&mut self, end: u8, Position { line, .. }: Position) -> ParseResult<bool> {
         if self.has_ended()? {
@@ -288,6 +296,7 @@ impl<R: Read> EdnReader<R> {
         Ok(Value::Map(map))
     }
 
+    /// Skips a value, even an invalid one.
     fn discard(&mut self) -> ParseResult<()> {
         let odd = self.invalid.take();
         self.next_value()?;
@@ -295,7 +304,8 @@ impl<R: Read> EdnReader<R> {
         Ok(())
     }
 
-    /// The number of the next field's name, which is often `probable`. `None` at the end of the row.
+    /// Reads the next field's name, and returns its number, which is often `probable`. Returns
+    /// `None` at the end of the row.
     #[inline]
     fn read_name(
         &mut self,
@@ -341,8 +351,8 @@ impl<R: Read> EdnReader<R> {
         })
     }
 
-    /// The value of an `:info` or a `:fail` is no answer, so it may be anything, such as an
-    /// exception. The invocation has the argument.
+    /// Replaces an invalid value of an `:info` or a `:fail` with nil. That value is not a response,
+    /// so it may be anything, such as an exception. The invocation has the argument.
     fn drop_odd_answer(&mut self, fields: &mut [RawField], names: &[String]) {
         if self.has_invocations && fields.iter().all(|field| field.invalid.is_none()) {
             return;
@@ -404,6 +414,7 @@ impl<R: Read> EdnReader<R> {
             (Ended, None) => return Ok(false),
             (Ended, _) => return Err(self.source.expected("nothing after the list of operations")),
         };
+        // Skip the opening or closing bracket, and look again.
         self.source.advance();
         self.has_record()
     }
@@ -426,7 +437,7 @@ impl<R: Read> RecordReader for EdnReader<R> {
     }
 }
 
-/// Whether this is what follows the `#` in `#jepsen.history.Op{…}`.
+/// Returns true for the tag that follows the `#` in `#jepsen.history.Op{…}`.
 pub(crate) fn is_record_tag(tag: &[u8]) -> bool {
     tag.ends_with(b".Op") && !tag.contains(&b'#')
 }
@@ -472,7 +483,7 @@ pub(super) fn to_vector(elements: impl IntoIterator<Item = String>) -> String {
     format!("[{}]", Vec::from_iter(elements).join(" "))
 }
 
-/// A keyword, or a string if no keyword can have this name.
+/// Formats a name as a keyword, or as a string if no keyword can have this name.
 pub(super) fn to_keyword(name: &str) -> String {
     let is_part = |byte: u8| byte.is_ascii_alphanumeric() || b"-_?!*+.".contains(&byte);
     match name.starts_with(|it: char| it.is_ascii_alphabetic()) && name.bytes().all(is_part) {

@@ -1,5 +1,6 @@
-//! Removes what a log collector puts around each line: a prefix such as `load-1  | ` or
-//! `[pod/load-1/main] `, or a JSON object with the line in a field, as Docker and journald write it.
+//! Removes the *envelope* that a log collector puts around each line: a prefix such as `load-1  | `
+//! or `[pod/load-1/main] `, or a JSON object with the line in a field, as Docker and journald write
+//! it.
 //!
 //! The beginning of a file shows whether it has envelopes. Lines keep their numbers.
 
@@ -12,9 +13,10 @@ use super::source::TEXT_MAX;
 use super::{SNIFF_BYTES, detect_format, table};
 use crate::{decompress, synonyms};
 
-/// The text in the envelope of a line, if it has one. A JSON object keeps the rest of the envelope in
-/// a field `log`, because that may say something about the operation.
+/// Returns the text in the envelope of a line, if it has one. If that text is a JSON object, the
+/// rest of the envelope becomes its field `log`, because it may say something about the operation.
 fn contents(line: &str) -> Option<String> {
+    // A line may have two prefixes.
     let (text, rest) = match after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest)) {
         Some(text) => {
             // The digits of a prefix are a time, or the number of a container.
@@ -29,6 +31,7 @@ fn contents(line: &str) -> Option<String> {
             (text.as_str()?.trim_end().replace('\n', " "), fields.into())
         }
     };
+    // The header of Tribunal's own format, which has `format`, allows no further field.
     let is_record = text.starts_with("{\"") && !text.contains("\"format\"");
     match text.strip_suffix('}') {
         Some(record) if is_record => Some(format!("{record},\"log\":{rest}}}")),
@@ -36,6 +39,7 @@ fn contents(line: &str) -> Option<String> {
     }
 }
 
+/// Returns the rest of a line after a logger's prefix, if it has one.
 fn after_prefix(line: &str) -> Option<&str> {
     // Before an object, a prefix may be anything but JSON or EDN: a time and a level, say.
     let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
@@ -47,6 +51,7 @@ fn after_prefix(line: &str) -> Option<&str> {
     if object.ends_with('}') && object.contains(':') && !is_data && !before.trim().is_empty() {
         return Some(&object[1..]);
     }
+    // Otherwise, look for `name | ` or `[pod/name] `. More bars mean a table.
     let (name, rest) = line
         .split_once(' ')
         .filter(|_| !line.starts_with(['{', '\0']))?;
@@ -57,10 +62,10 @@ fn after_prefix(line: &str) -> Option<&str> {
     }
 }
 
-/// What the envelopes at the beginning of a file contain, if they contain records.
+/// Returns the contents of the envelopes at the beginning of a file, if they contain records.
 pub(super) fn sniff(start: &[u8]) -> Option<String> {
     let start = String::from_utf8_lossy(start);
-    // Jepsen's log has many lines before its first operation.
+    // Jepsen's log has many lines before its first operation, so return a stand-in for one.
     if start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen") {
         return Some("0 :invoke".to_owned());
     }
@@ -73,10 +78,11 @@ pub(super) fn sniff(start: &[u8]) -> Option<String> {
     }
     let is_table = bare.iter().any(|it| table::find_separator(it).is_some());
     let first = inner.iter().position(|it| detect_format(it).is_some())?;
+    // At least half of the lines must have envelopes.
     (inner.len() >= bare.len() && !is_table).then(|| inner[first..].join("\n"))
 }
 
-/// A file without its envelopes, and a note if it had any.
+/// Returns a file without its envelopes, and a note if it had any.
 pub(super) fn unwrap<'a>(
     mut source: impl Read + 'a,
     remarks: &'a RefCell<Remarks>,
@@ -92,7 +98,8 @@ pub(super) fn unwrap<'a>(
     Ok((Box::new(lines), Some(note.to_owned())))
 }
 
-/// If the file `has_objects`, records are in braces, and other lines are only messages.
+/// Removes the envelope of each line. If the file `has_objects`, records are in braces, and other
+/// lines are only messages, which become empty lines.
 fn unwrap_lines(
     mut source: impl BufRead,
     has_objects: bool,

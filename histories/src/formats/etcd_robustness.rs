@@ -33,7 +33,7 @@ pub(super) fn is_report(text: &str) -> bool {
         && plain.contains("\"LeaseGrant\":")
 }
 
-/// The files of all clients of a run, each in its own folder.
+/// Returns the files of all clients of a run. Each client has its own folder.
 pub fn clients(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let clients = entries.map(|it| it.path()).filter(|it| is_client(it));
@@ -50,7 +50,8 @@ fn is_client(folder: &Path) -> bool {
     name.is_some_and(|name| name.starts_with("client-"))
 }
 
-/// The run's folder, if the file is from one of several clients, which must be checked together.
+/// Returns the run's folder if the file is from one of several clients, which must be checked
+/// together.
 pub fn run_of(file: &Path) -> Option<PathBuf> {
     let whole = path::absolute(file).ok();
     let file = whole.filter(|_| file.ends_with(OPERATIONS))?;

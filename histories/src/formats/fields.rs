@@ -1,7 +1,8 @@
-//! Pass 2: what each field is, by its name, and what a record says by them.
+//! Pass 2 of the import: gives each field of a row a *role* by its name, such as client or key, and
+//! builds the row's record of an operation from those roles.
 //!
-//! Jepsen's own names come first. Where one of them is missing, a field counts that scripts call
-//! by another name (`words.txt`); `clientId`, `client_id` and `Client ID` are the same.
+//! Jepsen's own names come first. If one of them is missing, a synonym from `words.txt` is
+//! accepted. `clientId`, `client_id` and `Client ID` are the same name.
 
 mod accounts;
 mod file_clients;
@@ -38,35 +39,35 @@ use crate::origin::{FileLines, Source, Spellings};
 use crate::synonyms::normalize;
 use crate::{Kind, Process, Value, synonyms};
 
-/// What a field is, by the lists of `words.txt`.
+/// The role of a field. The variants are named after the lists of synonyms in `words.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[repr(u8)]
 pub(super) enum Field {
     Client,
-    /// Which end of an operation it is, or how it ended.
+    /// Marks an invocation or a completion, or gives the outcome.
     Type,
     Op,
     Key,
-    /// The key, or a part of it, because the user says so.
+    /// The key, or a part of it, as declared by the user.
     KeyPart,
-    /// Which object it is, where there is no key.
+    /// The name of the object, which serves as the key if there is none.
     Name,
-    /// In what the key is one of many.
+    /// The container of the key, such as a table.
     Within,
     Value,
     /// A value, or an operation with parts of its own.
     Input,
-    /// A value where no other field has it.
+    /// The value, if no other field has one.
     Content,
-    /// The same, unless there is a value beside it: then it may be the key.
+    /// Like `Content`, but next to a value it may be the key.
     Item,
     Result,
-    /// Where a message stands in its log.
+    /// The position of a message in its log.
     Offset,
-    /// Which part of a log it is.
+    /// The partition of a log.
     Partition,
-    /// What a lock gives out.
+    /// The token that a lock gives out.
     Token,
     Start,
     End,
@@ -76,15 +77,15 @@ pub(super) enum Field {
     To,
     Amount,
     Duration,
-    /// When it was, of which nobody says whether it began or ended then.
+    /// A time that is not labelled as a start or an end.
     Time,
-    /// The day of times that have none.
+    /// The date for times that have none.
     Date,
-    /// Which one it is of those in a table.
+    /// The id of a row in a table.
     Id,
-    /// The same for a request and its retries.
+    /// An id that a request shares with its retries.
     Request,
-    /// The key and the values in a row, as they were given to a function.
+    /// The key and the values as a list, like the arguments of a function.
     Args,
     /// The steps of a transaction, or its id.
     Parts,
@@ -92,23 +93,23 @@ pub(super) enum Field {
     Index,
     /// Marks a read that must be complete.
     Final,
-    /// The start and the end at once. This and the next two have no usual names.
+    /// The start and the end at once. This role and the next two have no usual names.
     Instant,
     /// The value that a write must find.
     Condition,
     /// The time to live of a key.
     Expiry,
-    /// It is known, and says nothing.
+    /// A known field that says nothing about the operation.
     Aside,
     #[serde(skip)]
     Unknown,
-    /// How it ended.
+    /// A status: a field that says how the operation ended.
     #[serde(skip)]
     Status(StatusKind),
 }
 
 impl Field {
-    /// What a field is that stands in this list of `words.txt`.
+    /// Returns the role of the fields in this list of `words.txt`.
     fn of_list(list: &str) -> Option<Field> {
         let list: StrDeserializer<'_, serde::de::value::Error> = list.into_deserializer();
         let role = Field::deserialize(list);
@@ -116,7 +117,7 @@ impl Field {
             .ok()
     }
 
-    /// What a field of this name is, if it is known.
+    /// Returns the role of a field with this name, if the name is known.
     pub(super) fn named(name: &str) -> Option<Field> {
         let plain = normalize(name);
         let known = |name: &str| synonyms::meaning("field", name).and_then(Field::of_list);
@@ -151,13 +152,13 @@ impl Field {
         }
     }
 
-    /// Whether it only says who did an operation, or when.
+    /// Returns true if the field only says who did an operation, or when.
     pub(super) fn is_inert(self) -> bool {
         use Field::{Aside, Client, Duration, End, Final, Node, Start, Time};
         [Aside, Client, Duration, End, Final, Node, Start, Time].contains(&self)
     }
 
-    /// Whether what is no value is refused here, and not left out.
+    /// Returns true if an invalid value in this field is an error, rather than ignored.
     fn is_strict(self) -> bool {
         use Field::{Amount, Args, Input, Key, KeyPart, New, Old, Parts, Result, Type, Value};
         matches!(
@@ -167,13 +168,13 @@ impl Field {
     }
 }
 
-/// Whether an object has a field with one of these meanings.
+/// Returns true if an object has a field with one of these roles.
 pub(super) fn has_role(fields: &BTreeMap<String, Value>, roles: &[Field]) -> bool {
     let mut known = fields.keys().filter_map(|name| Field::named(name));
     known.any(|role| roles.contains(&role))
 }
 
-/// Which part of an operation a record is.
+/// The part of an operation that a record describes: its invocation, its completion, or both.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RecordPart {
     Begin,
@@ -182,44 +183,44 @@ pub(super) enum RecordPart {
     Whole,
 }
 
-/// What a record says.
+/// One row of a file, with its fields interpreted: an operation, or its invocation or completion.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OpRecord {
     pub(super) place: Position,
-    /// Its number in the [`Spellings`] of its file.
+    /// The record's number in the [`Spellings`] of its file.
     pub(super) number: u32,
     pub(super) client: Option<Process>,
     pub(super) part: RecordPart,
-    /// How it ended, if `type` says more than that it did.
+    /// The outcome, if `type` gives one.
     pub(super) kind: Option<Kind>,
     pub(super) f: String,
     pub(super) key: Option<Value>,
-    /// What was asked; what an end says.
+    /// The argument; for a completion, the value that it carries.
     pub(super) value: Option<Value>,
-    /// What a whole operation was answered. An end has it only until its outcome is resolved, and only if a
-    /// field says that it is the answer.
+    /// The response of a whole operation. A completion has one only until its outcome is resolved,
+    /// and only if a field is marked as the response.
     pub(super) answer: Option<Value>,
     pub(super) begin: Option<RawTime>,
     pub(super) end: Option<RawTime>,
     pub(super) extras: Option<Box<RecordExtras>>,
 }
 
-/// What few records say.
+/// The fields that few records have.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RecordExtras {
-    /// All that says how it ended.
+    /// All fields that say how the operation ended.
     pub(super) statuses: Vec<StatusField>,
     pub(super) error: Option<String>,
     pub(super) node: Option<String>,
     pub(super) duration: Option<RawDuration>,
-    /// The same for a request and its retries.
+    /// The id that a request shares with its retries.
     pub(super) request: Option<Value>,
-    /// Whether it was done before, and the answer only repeated.
+    /// True if the request had been executed before, and the response only repeats the result.
     pub(super) replayed: Option<bool>,
     /// The id of the transaction of which this is a step.
     pub(super) transaction: Option<Value>,
     pub(super) is_final: bool,
-    /// The record with its end, if several were merged.
+    /// The source of the record with the operation's end, if several records were merged.
     pub(super) last_part: Option<Source>,
     pub(super) ignored: IgnoredFields,
     pub(super) marked: Option<Box<Marked>>,
@@ -236,7 +237,7 @@ impl OpRecord {
         }
     }
 
-    /// The source of one of its events.
+    /// Returns the source of the record's event of this kind.
     pub(super) fn source_of(&self, kind: Kind) -> Source {
         match self.extras().last_part {
             Some(last) if kind != Kind::Invoke => last,
@@ -248,7 +249,7 @@ impl OpRecord {
         self.client == Some(Process::Nemesis)
     }
 
-    /// The answer of a whole operation, or of the end of one.
+    /// Returns the response of a whole operation, or of a completion.
     pub(super) fn result(&self) -> Option<&Value> {
         match self.part {
             Begin => None,
@@ -257,7 +258,7 @@ impl OpRecord {
         }
     }
 
-    /// The place for the answer of a record that is not a begin.
+    /// Returns the field that holds the response. The record must not be an invocation.
     pub(super) fn result_mut(&mut self) -> &mut Option<Value> {
         match self.part {
             Whole => &mut self.answer,
@@ -265,7 +266,8 @@ impl OpRecord {
         }
     }
 
-    /// The type of its event, unless it is a client's whole operation.
+    /// Returns the type of the record's event. Not meant for a client's whole operation, which has
+    /// two events.
     pub(super) fn event_kind(&self) -> Kind {
         match self.part {
             Begin => Kind::Invoke,
@@ -291,18 +293,19 @@ impl OpRecord {
     }
 }
 
-/// What the records of a file say, and what was seen of all of them.
+/// The records of a file, and the observations that span all of them.
 #[derive(Default)]
 pub(super) struct RecordSet {
-    /// What each field is, by its number.
+    /// The role of each field, by its number.
     kinds: Vec<Field>,
-    /// Whether a field has a name that [Jepsen's suites use in their own way](jepsen::is_suites_own).
+    /// True if a field has a name that [Jepsen's suites use in their own
+    /// way](jepsen::is_suites_own).
     has_suites_fields: bool,
     pub(super) words: Vocabulary,
     pub(super) records: Vec<OpRecord>,
     /// The numbers of clients that have names.
     pub(super) clients: HashMap<String, u64>,
-    /// These two are about a history of several files.
+    /// The lines of each file of a history that has several. `file_clients` tracks their clients.
     pub(super) files: FileLines,
     pub(super) file_clients: FileClients,
     pub(super) clock: Clock,
@@ -316,38 +319,40 @@ pub(super) struct RecordSet {
     /// Set if `records` is only one batch of the file.
     pub(super) earlier: Option<EarlierBatches>,
     pub(super) remarks: Remarks,
-    /// What was expected of the first record that is no operation.
+    /// The error for the first row that is not an operation. It is reported only if no row is one.
     other: Option<ParseError>,
     /// The latest index of a record, and whether one was missing or not above the one before.
     pub(super) last_index: Option<u64>,
     has_odd_index: bool,
-    /// Whether operations are invoked and completed in [Jepsen's own terms](jepsen).
+    /// True if operations are invoked and completed in [Jepsen's own terms](jepsen).
     pub(super) is_jepsens: bool,
-    /// Whether keys are numbers of rows.
+    /// True if keys are numbers of rows.
     pub(super) has_rows: bool,
     /// The shortest time to live in seconds, if keys expire.
     pub(super) lifetime: Option<f64>,
-    /// Whether NaN stands for an empty cell, as in the export of a data frame.
+    /// True if NaN stands for an empty cell, as in the export of a data frame.
     pub(super) has_nan_for_nil: bool,
-    /// Which kind of object it is, if a field is called so.
+    /// The kind of object, such as `queue`, if the name of a field or an operation reveals it.
     pub(super) named: Option<&'static str>,
-    /// The field with the ids of requests, and the one with the answers.
+    /// The name of the field with the ids of requests. `result` names the field with the responses.
     pub(super) request: Option<String>,
     pub(super) result: Option<String>,
     pub(super) client_field: Option<String>,
-    /// Names of operations that say nothing, and where the first stands.
+    /// The names of operations that are not words, such as numbers. `first_unclear` is where the
+    /// first occurs.
     unclear: Vec<String>,
     first_unclear: Option<Position>,
 }
 
-/// Above every number that a client has in a file that mixes both.
+/// The number of the first named client. It is above every numbered client in a file that has both.
 pub(super) const FIRST_NAMED: u64 = 1 << 40;
 
+/// The parsed `type` of a row.
 #[derive(Default)]
 struct TypeField {
     part: Option<RecordPart>,
     kind: Option<Kind>,
-    /// A word that says neither, and where it stands.
+    /// A word that names neither a part nor an outcome, with its position.
     word: Option<(Position, String)>,
 }
 
@@ -362,7 +367,7 @@ impl TypeField {
 struct SortedRow<'a> {
     place: Position,
     client: Option<Process>,
-    /// Whether the user has named the field of its client.
+    /// True if the user has declared the field that holds the client.
     has_declared_client: bool,
     marked: Option<Box<Marked>>,
     typed: TypeField,
@@ -378,7 +383,7 @@ impl SortedRow<'_> {
         self.client == Some(Process::Nemesis)
     }
 
-    /// The part of an operation that the row is, by its type and its times, if they show it.
+    /// Returns the part of an operation that the row is, if its type or its times show that.
     fn part(&self) -> Option<RecordPart> {
         let begins = self.fields.has(Field::Start);
         let ends = self.fields.has(Field::End);
@@ -414,7 +419,8 @@ fn fill_extras(record: &mut OpRecord, fields: &mut RowFields) {
     }
 }
 
-/// Whether NaN in a field can be a number. Only the user's own operations take or return it.
+/// Returns true if NaN in a field can be a real number. Only the user's own operations take or
+/// return NaN.
 fn may_hold_nan(role: Field, meanings: &Meanings) -> bool {
     meanings.own_operations.is_some() && matches!(role, Field::Value | Field::Result)
 }
@@ -466,6 +472,7 @@ impl RecordSet {
             ..SortedRow::default()
         };
         self.sort_fields(raw, &mut row, names, &meanings)?;
+        // The values of the nemesis may be anything.
         if let Some(invalid) = row.invalid.take()
             && !row.is_nemesis()
         {
@@ -478,6 +485,7 @@ impl RecordSet {
 
     /// Finds the role of each field that no earlier row had.
     fn classify_new_fields(&mut self, names: &[String], meanings: &Meanings) {
+        // Some names mean a start and an end only as a pair.
         let paired = |name: &String| synonyms::meaning("paired", &normalize(name));
         let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
         for name in &names[self.kinds.len()..] {
@@ -514,6 +522,7 @@ impl RecordSet {
                 field.value = Value::Null;
             }
 
+            // A Jepsen suite may add any key to a completion, so such a key gets no role.
             if is_jepsens_completion
                 && jepsen::is_suites_own(name, role)
                 && meanings.field(name).is_none()
@@ -545,7 +554,7 @@ impl RecordSet {
             Field::Type => self.add_type_field(row, name, place, value)?,
             Field::Index => {
                 row.index = value.as_u64();
-                // In other files, it may also be the position of an element.
+                // Outside Jepsen's histories, `index` may also be the position of an element.
                 if !self.is_jepsens || name != "index" {
                     row.fields.add(role, name, value);
                 }
@@ -568,7 +577,8 @@ impl RecordSet {
         Ok(())
     }
 
-    /// The user's field outranks Jepsen's own name, and that outranks the others. Of equal ones, the first counts.
+    /// Sets a row's client. The user's field outranks Jepsen's own name, and that outranks the
+    /// others. Among equals, the first counts.
     fn add_client_field(
         &mut self,
         row: &mut SortedRow<'_>,
@@ -602,7 +612,7 @@ impl RecordSet {
         place: Position,
         value: Value,
     ) -> ParseResult<()> {
-        // One such field may name the operation, and another its start or its end.
+        // With two type fields, one may name the operation, and the other its start or its end.
         if let Value::Text(word) = &value
             && !row.typed.is_empty()
         {
@@ -628,10 +638,10 @@ impl RecordSet {
         match value {
             Value::Null => {}
             Value::Text(word) => row.typed = self.parse_type(place, word),
-            // As Porcupine has it for events.
+            // Porcupine's events have `Kind`: 0 for a call, and 1 for a return.
             Value::Int(0) if name == "Kind" => row.typed.part = Some(Begin),
             Value::Int(1) if name == "Kind" => row.typed.part = Some(End),
-            // It may be the operation, by its number.
+            // A number or a boolean may be the code of the operation.
             Value::Int(_) | Value::Bool(_) => row.fields.add(Field::Op, name, value),
             _ => return Err(place.expected("a type: invoke, ok, fail or info")),
         }
@@ -646,6 +656,7 @@ impl RecordSet {
         if let Some(seconds) = row.fields.take_lifetime() {
             self.lifetime = Some(seconds.min(self.lifetime.unwrap_or(seconds)));
         }
+        // Skip the operations that are mapped to `none`.
         if f.as_deref() == Some("none") {
             return Ok(());
         }
@@ -681,6 +692,7 @@ impl RecordSet {
             if !is_operation {
                 return self.reject_row(row.place, error(), false);
             }
+            // The recorder may have left out times of 0. Keep the error until that is known.
             self.zeros.defer(error)?;
             row.fields.add_zero_times();
         }
@@ -697,6 +709,7 @@ impl RecordSet {
         }
 
         if !record.is_nemesis() {
+            // `None` sorts first, so a missing index counts as odd too.
             self.has_odd_index |= row.index <= self.last_index;
             self.last_index = row.index;
         }
@@ -719,8 +732,8 @@ impl RecordSet {
         Ok(())
     }
 
-    /// An incomplete operation is an error. Any other row gets a remark, and its error is reported
-    /// only if the file has no operations.
+    /// Handles a row that cannot become a record. An incomplete operation is an error. Any other
+    /// row gets a remark, and its error is reported only if the file has no operations.
     fn reject_row(
         &mut self,
         place: Position,
@@ -747,7 +760,7 @@ impl RecordSet {
 
         let digits = value.as_wide_number().map(Value::from);
         Ok(match digits.unwrap_or(value) {
-            // Those of ours are above what values hold.
+            // A number too large for a `Value` arrives as text, but is still a client's number.
             Value::Text(name) => Some(match name.parse() {
                 _ if synonyms::matches("nemesis", "client", &name) => Process::Nemesis,
                 Ok(number) if number > i64::MAX as u64 => Process::Client(number),
@@ -785,8 +798,8 @@ impl RecordSet {
         TypeField { part, kind, word }
     }
 
-    /// What is done: by a field of its own, in the object that is the argument, or by a `type`
-    /// that says nothing else.
+    /// Returns the name of the operation. It comes from its own field, from the object that is the
+    /// argument, or from a `type` that is not an outcome.
     fn operation_name(
         &mut self,
         fields: &mut RowFields,
@@ -811,6 +824,7 @@ impl RecordSet {
         if let Some(known) = self.words.operation(&name) {
             return Some(known.to_owned());
         }
+        // Collect a few numeric names, to ask the user about them at the end.
         if !is_clear && !self.unclear.contains(&name) && self.unclear.len() < 4 {
             self.first_unclear.get_or_insert(place);
             self.unclear.push(name.clone());
@@ -818,7 +832,7 @@ impl RecordSet {
         Some(name)
     }
 
-    /// Fills in what was asked and answered of which object.
+    /// Fills in the key, the argument and the response of a record.
     fn fill_values(&mut self, record: &mut OpRecord, fields: &mut RowFields) {
         let is_called_cas = is_cas(&record.f);
         if record.part == Whole && fields.take_create_only(&record.f) {
@@ -839,13 +853,15 @@ impl RecordSet {
         let mut value = value.or_else(|| fields.take(Field::Input));
         let mut answer = fields.take(Field::Result);
         if is_cas(f) && fields.statuses.iter().any(StatusField::says_swapped) {
-            // Other operations set that field of the struct.
+            // The result is a zero value that only other operations set.
             answer.take_if(|it| outcome::is_zero(Some(it)));
         }
         let has_result = answer.as_ref().is_some_and(|it| *it != Value::Null);
         if fields.has(Field::Token) && canonical_name(&["acquire"], f).is_some() {
             answer = fields.take_some(Field::Token).or(answer);
         }
+        // In a partitioned log, the partition is part of the key, and the offset is part of the
+        // response.
         if (fields.has(Field::Offset) || fields.has(Field::Partition))
             && let plain @ ("send" | "produce" | "append" | "poll" | "consume") = &*normalize(f)
         {
@@ -869,6 +885,7 @@ impl RecordSet {
         if record.f.is_empty() && value.as_ref().is_some_and(is_transaction) {
             record.f = "txn".to_owned();
         }
+        // A write with a condition is a cas.
         if fields.has(Field::Condition)
             && micro_name(&record.f) == Some("w")
             && let Some(old) = fields.take_some(Field::Condition)
@@ -878,14 +895,15 @@ impl RecordSet {
         }
         (record.value, record.answer) = match record.part {
             Begin => (value, None),
-            // Beside a result, a value repeats the call.
+            // Next to a result, a value only repeats the argument.
             End if has_result && (value.is_some() || !self.is_jepsens) => (value, answer),
             End => (value.or(answer), None),
             Whole => (value, answer),
         };
         if let Some(answer) = record.answer.as_mut().filter(|_| !is_query(&record.f)) {
             match (&*normalize(&record.f), &*answer) {
-                // Redis' sets answer how many elements are new, and Java's maps what was there before.
+                // Redis' sets return the number of changed elements, and Java's maps the previous
+                // value.
                 ("sadd" | "srem", Value::Int(count @ (0 | 1))) => {
                     (self.named, *answer) = (Some("set"), Value::Bool(*count == 1));
                 }
@@ -927,6 +945,7 @@ impl RecordSet {
                 .ok_or_else(|| place.expected(format!("`{name}` {expected}, found {value}")))
         };
         (record.begin, record.end) = (time(Field::Start, "start")?, time(Field::End, "end")?);
+        // If the start or the end is missing, a duration can supply it.
         let duration = fields.get(Field::Duration);
         let duration = duration.filter(|it| it.value != Value::Null);
         let RowField { name, value, .. } = match (record.begin, record.end, duration) {
@@ -953,7 +972,8 @@ impl RecordSet {
         Ok(())
     }
 
-    /// Events also have the order of their lines, so they need no times. Jepsen writes -1 then.
+    /// Fills in the time of an invocation or a completion. The time is optional, because the lines
+    /// give an order. Jepsen writes -1 for a missing time.
     fn fill_event_time(
         &mut self,
         record: &mut OpRecord,
@@ -964,6 +984,7 @@ impl RecordSet {
         };
 
         let time = self.read_time(record, record.part == End, &written);
+        // Where times do not decide the order, a malformed time is harmless.
         if self.is_indexed()
             || record.is_nemesis()
             || self.words.meanings.order == Some(RealOrder::Lines)
@@ -992,14 +1013,14 @@ impl RecordSet {
                 .note(record.client_number(), is_end, written);
         }
 
-        // The event itself keeps such a number.
+        // An event keeps a positive whole number itself, so only other spellings need saving.
         if record.part == Whole || !matches!(written, Value::Int(1..)) {
             self.spellings.add_time(record.number, is_end, written);
         }
         Ok(time)
     }
 
-    /// The duration of the record with this number, as it is written.
+    /// Returns the duration of the record with this number, as the file spells it.
     pub(super) fn written_duration(&self, record: u32) -> Option<String> {
         self.spellings.durations.get(record)
     }
@@ -1015,7 +1036,8 @@ impl RecordSet {
         Arc::new(spellings)
     }
 
-    /// The field with the clients' names, unless the user or its name says that each is one session.
+    /// Returns the field with the clients' names, unless the user or the field's name says that
+    /// each client is one session.
     pub(super) fn undeclared_client_field(&self) -> Option<&str> {
         self.client_field.as_deref().filter(|name| {
             let meaning = self.words.meanings.field(name).unwrap_or(name);
@@ -1023,16 +1045,18 @@ impl RecordSet {
         })
     }
 
+    /// Returns true if this is a Jepsen history whose indices only grow.
     fn is_indexed(&self) -> bool {
         self.is_jepsens && !self.has_odd_index
     }
 
-    /// What the records and the user say about the order of the file.
+    /// Collects what the records and the user say about the order of the file.
     pub(super) fn evidence(&self) -> Evidence {
         let meanings = &self.words.meanings;
         let (_, divisor) = self.decisions.time_scale;
 
-        // Starts and ends that pair up by their client show a session. Filling them in has assumed one.
+        // Starts and ends that pair up by client prove that each client is a session. Filling them
+        // in has already assumed so.
         let mut client_field = None;
         if self.decisions.are_whole && !self.decisions.lacks_ends {
             client_field = self.undeclared_client_field().map(str::to_owned);
@@ -1053,13 +1077,15 @@ impl RecordSet {
         }
     }
 
-    /// Settles what all records say together.
+    /// Runs the steps that need all records: asks open questions, drops rows that are not
+    /// operations, and splits tuples.
     pub(super) fn finish(&mut self) -> ParseResult<()> {
         self.zeros.confirm_times(&self.records, &self.files)?;
         if let Some(place) = self.first_unclear {
             self.unclear.sort_unstable();
             return ambiguity::ask_operations(place, &self.unclear);
         }
+        // If any record has a client, every operation needs one.
         if self.records.iter().any(|it| it.client.is_some()) {
             let is_other = |it: &mut OpRecord| it.client.is_none() && !is_known(&it.f);
             for other in self.records.extract_if(.., is_other) {

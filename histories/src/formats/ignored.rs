@@ -24,7 +24,7 @@ use crate::escape::in_line;
 use crate::objects::is_query;
 use crate::{Kind, Value, synonyms};
 
-/// An ignored field, without its nils.
+/// The values of one ignored field, without its nils.
 #[derive(Default)]
 pub(super) struct Column<'a> {
     pub(super) name: &'a str,
@@ -77,7 +77,7 @@ impl Column<'_> {
         !self.values.is_empty() && self.values.iter().all(|it| is(it))
     }
 
-    /// Whether the name ends with a unit of time, like `wait_ms`.
+    /// Returns true if the name ends with a unit of time, like `wait_ms`.
     fn has_unit(&self) -> bool {
         let mut words = self.name.rsplit(|it: char| !it.is_lowercase());
         let last = words.find(|it| !it.is_empty());
@@ -89,7 +89,7 @@ impl Column<'_> {
 struct CompletedOp<'a> {
     begin: &'a OpRecord,
     end: &'a OpRecord,
-    /// The times of both, or their positions in the file.
+    /// The times of the start and the end, or their positions in the file.
     span: [RawTime; 2],
     is_query: bool,
 }
@@ -117,6 +117,7 @@ fn completed_ops(pairs: &PairedRecords) -> Vec<CompletedOp<'_>> {
 }
 
 impl CompletedOp<'_> {
+    /// Returns true for a read that found nothing.
     fn is_miss(&self) -> bool {
         self.is_query && self.end.result() == Some(&Value::Null)
     }
@@ -143,8 +144,8 @@ enum FieldPattern {
 struct FieldProfile<'a> {
     column: &'a Column<'a>,
     ops: &'a [CompletedOp<'a>],
-    /// Whether operations of each name have it always or never, and whether all have it. Reads that
-    /// found nothing may lack it.
+    /// True if the operations of each name have the field always or never. `is_everywhere` is true
+    /// if all have it. Reads that found nothing may lack it.
     is_regular: bool,
     is_everywhere: bool,
     is_on_updates: bool,
@@ -154,7 +155,8 @@ struct FieldProfile<'a> {
 type OpCounts<'a> = HashMap<&'a str, usize>;
 
 impl<'a> FieldProfile<'a> {
-    /// `counts` has the number of operations of each name, without reads that found nothing.
+    /// Profiles a column. `counts` has the number of operations of each name, without reads that
+    /// found nothing.
     fn new(column: &'a Column<'a>, ops: &'a [CompletedOp<'a>], counts: &OpCounts) -> Self {
         let carriers = || column.cells.iter().map(|(at, _)| &ops[*at]);
         let own = count_by_name(carriers());
@@ -174,7 +176,7 @@ impl<'a> FieldProfile<'a> {
         cells.map(|(at, value)| (&self.ops[*at], *value))
     }
 
-    /// A single value shows no pattern, unless `is_one_enough`.
+    /// Classifies the field. A single value shows no pattern, unless `is_one_enough`.
     fn pattern(&self, is_one_enough: bool) -> FieldPattern {
         let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
         if self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some() {
@@ -190,7 +192,7 @@ impl<'a> FieldProfile<'a> {
         }
     }
 
-    /// The number of groups of operations, if the field has one value in each.
+    /// Returns the number of groups of operations, if the field has one value in each.
     fn constant_in<K: Eq + Hash>(&self, group: impl Fn(&'a OpRecord) -> K) -> Option<usize> {
         let mut values = HashMap::new();
         let mut cells = self.cells();
@@ -199,12 +201,14 @@ impl<'a> FieldProfile<'a> {
         is_constant.then_some(values.len())
     }
 
-    /// Whether it only holds yes and no, which fit any pattern by chance.
+    /// Returns true if the field only holds yes and no, which fit any pattern by chance.
     fn is_switch(&self) -> bool {
         let is_yes_or_no = |it: &Value| matches!(it, Value::Bool(_) | Value::Int(0 | 1));
         self.column.all(is_yes_or_no)
     }
 
+    /// Returns true if the field is constant for each client or for each key, and some of them
+    /// repeat.
     fn is_per_client_or_key(&self) -> bool {
         let repeats = |groups: Option<usize>| groups.is_some_and(|it| it < self.column.cells.len());
         let is_common = |value| self.cells().filter(|it| it.1 == value).count() >= 4;
@@ -214,6 +218,7 @@ impl<'a> FieldProfile<'a> {
             && (!self.is_switch() || self.column.values.iter().copied().all(is_common))
     }
 
+    /// Returns true if the field looks like an id: nearly every operation has its own value.
     fn is_id(&self) -> bool {
         let (different, all) = (self.column.values.len(), self.column.cells.len());
         // A few words may be names of tenants, or of clients if no field names those.
@@ -225,19 +230,21 @@ impl<'a> FieldProfile<'a> {
             it.to_text().len() >= 8 && (self.is_on_updates || parse_time(it).is_none())
         };
         match self.is_everywhere {
-            // Measurements repeat now and then.
+            // Allow a tenth of the values to repeat, as measurements do now and then.
             true => different * 10 >= all * 9 && !self.is_switch() && are_ids,
             false => self.is_regular && different == all && all > 1 && self.column.all(is_long),
         }
     }
 
-    /// Whether two updates of a key have the same value, as if they expected the same version.
+    /// Returns true if two updates of a key have the same value, as if they expected the same
+    /// version.
     fn is_reused(&self) -> bool {
         let (mut seen, mut updates) = (HashSet::new(), self.cells().filter(|it| !it.0.is_query));
         !updates.all(|(op, value)| seen.insert((&op.begin.key, value)))
     }
 
-    /// Whether an operation never has less than one of its group that ended before it began.
+    /// Returns true if no operation has a smaller value than one of its group that ended before it
+    /// began. At least one such pair must exist.
     fn grows_in<K: Eq + Hash>(&self, group: impl Fn(&'a OpRecord) -> K) -> bool {
         let mut events = Vec::new();
         for (op, value) in self.cells() {
@@ -258,6 +265,8 @@ impl<'a> FieldProfile<'a> {
         grows && is_compared
     }
 
+    /// Returns true if the field grows with time for each key or each client, like a clock or a
+    /// revision.
     fn is_clock(&self) -> bool {
         self.is_regular
             && self.is_on_updates
@@ -266,13 +275,15 @@ impl<'a> FieldProfile<'a> {
             && (self.grows_in(|it| &it.key) || self.is_everywhere && self.grows_in(|it| it.client))
     }
 
-    /// Whether it is larger for operations that took longer.
+    /// Returns true if the field has a unit of time, or is larger for operations that took longer.
     fn is_duration(&self) -> bool {
         let took =
             |(op, value): (&CompletedOp, _)| Some((op.span[1] - op.span[0], parse_time(value)?));
         let Some(all) = self.cells().map(took).collect::<Option<Vec<_>>>() else {
             return false;
         };
+        // Count how often the field and the elapsed time move in the same direction between
+        // neighbours.
         let (mut agreement, mut steps) = (0, 0);
         for both in all.windows(2) {
             let trend = (both[1].0 - both[0].0).signum() * (both[1].1 - both[0].1).signum();

@@ -1,6 +1,6 @@
-//! A file of others, in four passes that never go back: [rows](super::rows),
-//! [fields](super::fields), [pairs](super::pairs) and [outcomes](super::outcome). Then its operations
-//! become a history.
+//! Imports another tool's file in four passes, none of which goes back: [rows](super::rows),
+//! [fields](super::fields), [pairs](super::pairs) and [outcomes](super::outcome). Then its
+//! operations become a history.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -18,7 +18,7 @@ use crate::escape::in_line;
 use crate::objects::{self, is_query};
 use crate::{Choice, Event, History, Kind, Process, Question, Truncated, Value, split};
 
-/// So many names are told with their numbers.
+/// The number of clients' names that a note lists with their numbers.
 const NAMES_SHOWN: usize = 8;
 
 /// Reads records in any notation.
@@ -37,7 +37,8 @@ pub(super) fn read(notation: impl RecordReader, words: Vocabulary) -> ParseResul
     Ok(history)
 }
 
-/// Returns false at the end of the file. A last row that is cut off is noted in `truncated`.
+/// Reads one more row into `parsed`. Returns false at the end of the file. A last row that is cut
+/// off is noted in `truncated`.
 pub(super) fn add_next_row(
     rows: &mut RowReader<impl RecordReader>,
     parsed: &mut RecordSet,
@@ -54,7 +55,7 @@ pub(super) fn add_next_row(
             Ok(true)
         }
         Ok(None) => Ok(false),
-        // Whoever wrote it was killed: the rest is whole.
+        // The writer was killed in the middle of the last row. The rows before it are whole.
         Err(ParseError::Unfinished(last, _)) if !parsed.records.is_empty() => {
             *truncated = Some(last);
             Ok(false)
@@ -75,7 +76,7 @@ pub(super) fn notes_on_rows(
     )
 }
 
-/// Makes a history of what all rows say.
+/// Runs the passes after the fields, and builds a history from the records.
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History {
         files: parsed.files.clone(),
@@ -87,6 +88,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let meanings = &parsed.words.meanings;
     history.warnings.extend(parsed.mark_usage.check(meanings)?);
     let has_own_operations = meanings.own_operations.is_some();
+    // Normalise the values, unless the user wants them literally or a model defines the operations.
     if !meanings.is_literal && !has_own_operations {
         if !parsed.is_jepsens {
             outcome::empty_takes::fill_nil(&mut pairs.records, &mut history);
@@ -94,6 +96,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
         outcome::respell(&mut pairs.records);
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
+    // If keys expire, a read of nil may be right at any time, so it counts as failed.
     if parsed.lifetime.is_some() {
         if let Some(question) = ignored::expiry_question(&pairs, &parsed) {
             history.ask(question);
@@ -146,6 +149,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     Ok(history)
 }
 
+/// Adds the questions about the clock, the words for outcomes and the ignored fields.
 pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, history: &mut History) {
     if pairs.has_made_up {
         let fields = ambiguity::client_fields(&pairs.records).into_iter();
@@ -196,7 +200,8 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
     }
 }
 
-/// Whether two calls may well have this same line, and a valid history would stay valid with one of them.
+/// Returns true if two real calls may well have this same line, and a valid history would stay
+/// valid with only one of them.
 pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
     let sets_value = micro_name(f) == Some("w") || is_cas(f);
     match micro_name(f) {
@@ -206,7 +211,8 @@ pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
     }
 }
 
-/// With a coarse clock, equal lines are common.
+/// Asks whether a repeated line is another operation. Equal lines are common with a coarse clock;
+/// if `is_harmless`, the question only matters for an invalid verdict.
 pub(super) fn ask_about_repeat(line: &str, is_harmless: bool) -> Question {
     let topic = format!(
         "whether {line}, which repeats another with its times, is another operation (keep), \
@@ -235,7 +241,7 @@ fn add_timed(
     let note = merge_records::merge_steps(&mut records)?;
     history.notes.extend(note);
 
-    // Merging has sorted them by time, but their order also depends on their lines.
+    // Merging has sorted the records by time. Restore the order of the lines, on which ties depend.
     records.sort_unstable_by_key(|it| it.number);
     let sessions = calls::add_operations(history, records, evidence);
     if !faults.is_empty() {
@@ -248,7 +254,7 @@ fn add_timed(
     Ok(sessions)
 }
 
-/// Adds records of which each is one end of an operation.
+/// Adds records that are each an invocation or a completion.
 fn add_events(
     history: &mut History,
     mut records: Vec<OpRecord>,
@@ -302,8 +308,8 @@ pub(super) fn to_event(record: OpRecord) -> Event {
     }
 }
 
-/// Keeps what the file calls the client of each process. Each with a name gets a small number, where none has a number of
-/// its own.
+/// Records the name that the file gives to the client of each process. Named clients get small
+/// numbers, unless some client has a number of its own.
 pub(super) fn name_processes(
     history: &mut History,
     names: &HashMap<String, u64>,
@@ -348,7 +354,7 @@ pub(super) fn name_processes(
     history.add_note(format!("processes by number: {}{more}", shown.join(", ")));
 }
 
-/// Asks whether ids are those of rows, where none comes again: they may be those of the records.
+/// Asks whether `id` is the key of a row, if no id repeats: it may only number the records.
 fn ask_for_rows(history: &History) -> ParseResult<()> {
     let events = history.events.iter();
     let begins = events.filter(|event| event.kind == Kind::Invoke);

@@ -25,11 +25,12 @@ struct HeaderComment {
 }
 
 pub(super) enum EdnFile<R> {
-    /// Tribunal has written it.
+    /// A file that Tribunal wrote, with its header in a comment.
     Native(NativeReader<R>),
     Foreign(EdnReader<R>),
 }
 
+/// Opens an EDN file, and tells from its first comment whether Tribunal wrote it.
 pub(super) fn open<R: Read>(source: R, words: &Vocabulary) -> ParseResult<EdnFile<R>> {
     let mut edn = EdnReader::new(ByteReader::new(source));
     let Some(comment) = edn
@@ -69,7 +70,7 @@ impl<R: Read> NativeReader<R> {
         Ok(history)
     }
 
-    /// The next event with its line.
+    /// Returns the next event with its line.
     pub(super) fn next(&mut self) -> ParseResult<Option<(Event, usize)>> {
         let Some(mut row) = self.rows.next()? else {
             return Ok(None);
@@ -77,6 +78,7 @@ impl<R: Read> NativeReader<R> {
         let line = row.place.line;
         let mut event = native_event(&mut row, &self.rows.names)?;
         self.rows.notation.reuse(row);
+        // Split `[key value]` again.
         if self.tuples
             && event.process != Process::Nemesis
             && matches!(&event.value, Value::List(both) if both.len() == 2)
@@ -130,6 +132,7 @@ fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
         let expected = format!("an operation with a field `{name}`");
         return Err(row.place.expected(expected));
     }
+    // The values of the nemesis may be anything.
     match invalid.filter(|_| event.process != Process::Nemesis) {
         Some(invalid) => Err(invalid.0.expected(invalid.1)),
         None => Ok(event),
@@ -139,6 +142,8 @@ fn native_event(row: &mut RawRow, names: &[String]) -> ParseResult<Event> {
 pub(crate) fn write(history: &History, sink: &mut impl Write) -> io::Result<()> {
     let is_nemesis = |event: &Event| event.process == Process::Nemesis;
     let mut events = history.events.iter();
+    // Use tuples if there are clients, all their events have keys, and no event of the nemesis has
+    // one.
     let tuples = !events.clone().all(is_nemesis)
         && events.all(|event| event.key.is_some() != is_nemesis(event));
     let header = history.header.clone();

@@ -1,4 +1,4 @@
-//! Jepsen's operations line by line, as in its logs and its `history.txt`.
+//! Reads Jepsen's operations line by line, as in its logs and its `history.txt`.
 //!
 //! ```text
 //! 0  :invoke  :write  1                                                 history.txt
@@ -31,7 +31,7 @@ const LOGGER: &str = "jepsen.util";
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 const EXAMPLE: &str = "a line such as `0 :invoke :read nil`";
 
-/// Those of SLF4J, through which Jepsen logs.
+/// The log levels of SLF4J, through which Jepsen logs.
 const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
 pub(super) fn is_etcd(line: &str) -> bool {
@@ -42,7 +42,7 @@ pub(super) fn is_line(line: &str) -> bool {
     find_operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
 }
 
-/// A line without the prefix of Jepsen's own logger.
+/// Returns a line without the prefix of Jepsen's own logger.
 fn message_of(line: &str) -> &str {
     let Some((_, rest)) = line.split_once(LOGGER) else {
         return line;
@@ -63,7 +63,8 @@ fn find_operation(line: &str) -> Option<usize> {
     (is_process && TYPES.contains(&kind)).then(|| line.len() - message.len())
 }
 
-/// Whether a line that is no operation has the beginning of one, or its type and name.
+/// Returns true if a line that is not an operation looks like a fragment of one: its beginning, or
+/// its type and name.
 fn is_torn(line: &str) -> bool {
     let words = Vec::from_iter(message_of(line).split_ascii_whitespace());
     match words[..] {
@@ -75,7 +76,7 @@ fn is_torn(line: &str) -> bool {
     }
 }
 
-/// Whether a line begins an entry of a log: it has a level, a logger and a message.
+/// Returns true if a line begins an entry of a log: it has a level, a logger and a message.
 fn is_entry(line: &str) -> bool {
     let prefix = line.split_once(": ").or_else(|| line.split_once(" - "));
     prefix.is_some_and(|(prefix, message)| count_levels(prefix) == 1 && !message.trim().is_empty())
@@ -87,7 +88,8 @@ fn date_width(prefix: &str) -> usize {
     starts.min().unwrap_or(0)
 }
 
-/// Jepsen separates the parts of an operation by tabs, and those of a value by spaces.
+/// Counts the operations on a line, by their tab-separated type and name. Jepsen separates the
+/// parts of an operation by tabs, and those of a value by spaces.
 fn count_type_columns(line: &str) -> usize {
     let columns = line.split('\t');
     let pairs = columns.clone().zip(columns.skip(1));
@@ -104,7 +106,7 @@ pub(super) struct LogReader<R> {
     lines: LineReader<R>,
     keeps_numbers: bool,
     remarks: Remarks,
-    /// Whether the last entry may go on in the next line, as an exception does.
+    /// True if the last entry may continue on the next line, as an exception does.
     is_in_entry: bool,
     /// The [`date_width`] of the first operation.
     date_width: Option<usize>,
@@ -121,7 +123,7 @@ impl<R: BufRead> LogReader<R> {
         }
     }
 
-    /// Returns none if the current line is no operation.
+    /// Parses the current line. Returns `None` if it is not an operation.
     fn read_line(&mut self) -> ParseResult<Option<RawRow>> {
         // The lines of other loggers need not be UTF-8.
         let line = String::from_utf8_lossy(&self.lines.line);
@@ -129,6 +131,7 @@ impl<R: BufRead> LogReader<R> {
             return self.read_operation(at).map(Some);
         }
 
+        // The line has an operation's columns, but its beginning is damaged.
         if count_type_columns(&line) > 0 && !is_entry(&line) {
             return Err(self.lines.expected(1, EXAMPLE));
         }
@@ -140,6 +143,7 @@ impl<R: BufRead> LogReader<R> {
             .unwrap_or_default();
         let may_begin_entry = line.starts_with(|it: char| it.is_ascii_digit())
             || !first_word.is_empty() && LEVELS.iter().any(|it| it.starts_with(first_word));
+        // Skip the entries of other loggers, and the further lines of an entry.
         let is_others = is_entry(&line) && !line.contains(LOGGER);
         if is_others || self.is_in_entry && !may_begin_entry && !line.contains(LOGGER) {
             self.is_in_entry = true;
@@ -159,6 +163,7 @@ impl<R: BufRead> LogReader<R> {
 
     fn read_operation(&mut self, at: usize) -> ParseResult<RawRow> {
         let (line, place) = (self.lines.text()?, self.lines.place(at + 1));
+        // Two levels or two operations mean that lines ran together.
         if count_levels(&line[..at]) > 1 || count_type_columns(line) > 1 {
             return Err(self.lines.expected(1, "one entry on each line"));
         }
@@ -233,7 +238,7 @@ fn parse_row(
     let mut fields: Vec<RawField> = Vec::new();
     while fields.len() < 4 && !edn.has_ended()? {
         let field = match edn.read_field(fields.len()) {
-            // The rest of the exception is on lines that are no operations.
+            // The rest of the exception is on the following lines.
             Err(_) if has_exception && fields.len() == 3 && is_unanswered(&fields) => break,
             field => field?,
         };
@@ -251,7 +256,7 @@ fn parse_row(
         && process.value.as_text() != Some("nemesis")
         && (last.value.as_text().is_some() || last.invalid.is_some())
     {
-        // It is the error, and not the value.
+        // The last column is the error, and not the value.
         last.name = 4;
     }
     Ok(RawRow { place, fields })

@@ -11,7 +11,7 @@ use super::source::{ParseError, ParseResult, Position};
 use crate::Truncated;
 use crate::origin::FileLines;
 
-/// Opens the file with this number.
+/// A function that opens the file with a given number.
 type OpenFile<'a> = Box<dyn FnMut(usize) -> ParseResult<Box<dyn RecordReader + 'a>> + 'a>;
 
 pub(super) struct JoinedReader<'a> {
@@ -30,12 +30,13 @@ struct OpenedFile<'a> {
     reader: Box<dyn RecordReader + 'a>,
     lines_before: usize,
     names: Vec<String>,
-    /// The number that each of its names has among those of all files.
+    /// For each of the file's field names, its number among the names of all files.
     numbers: Vec<usize>,
 }
 
 impl<'a> JoinedReader<'a> {
-    /// Adds each file to `lines` when it opens it, so that even an error can be located.
+    /// Creates a reader that adds each file to `lines` when it opens it, so that even an error can
+    /// be located.
     pub(super) fn new(
         paths: &'a [PathBuf],
         lines: &'a RefCell<FileLines>,
@@ -53,7 +54,7 @@ impl<'a> JoinedReader<'a> {
         }
     }
 
-    /// Returns false if no file is left.
+    /// Opens the next file. Returns false if none is left.
     fn open_next(&mut self) -> ParseResult<bool> {
         let Some(path) = self.paths.get(self.opened) else {
             return Ok(false);
@@ -73,7 +74,8 @@ impl<'a> JoinedReader<'a> {
         Ok(true)
     }
 
-    /// A client that was killed leaves its last line unfinished, whichever file that is.
+    /// Collects a finished file's warnings and note. Any file may be `truncated`, because a killed
+    /// client leaves its last line unfinished.
     fn close(&mut self, file: &OpenedFile<'_>, truncated: Option<Truncated>) {
         let path = self.paths[self.opened - 1].display();
         let warnings = file.reader.warnings().into_iter();
@@ -133,6 +135,7 @@ impl RecordReader for JoinedReader<'_> {
 }
 
 impl OpenedFile<'_> {
+    /// Converts a row's line numbers and field numbers to those of the joined history.
     fn renumber(&mut self, row: &mut RawRow, names: &mut Vec<String>) {
         for (probable, name) in self.names.iter().enumerate().skip(self.numbers.len()) {
             self.numbers
@@ -150,6 +153,7 @@ impl OpenedFile<'_> {
     }
 }
 
+/// Adds `lines` to the line number of an error.
 fn moved_down(error: ParseError, lines: usize) -> ParseError {
     let moved = |place: Position| Position {
         line: place.line + lines,

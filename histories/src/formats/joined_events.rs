@@ -1,6 +1,6 @@
 //! Joins files in Tribunal's own format, such as one for each client, or the parts of a rotated log.
 //!
-//! Each file has its events in their real order. Between files, only their times tell it.
+//! Each file has its events in their real order. Only the times give the order between files.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,8 @@ use crate::{Event, History, HistoryError, Kind, Process, Question};
 /// An event with its place among those of all files.
 struct Placed {
     time: u64,
-    /// The number of completions in its tick and its file, up to itself. So starts come first where they can.
+    /// The number of completions in the event's tick and file, up to and including itself. Sorting
+    /// by it puts starts first where possible.
     rank: usize,
     file: usize,
     event: Event,
@@ -22,15 +23,16 @@ struct Placed {
 /// The numbers of processes in the joined history.
 #[derive(Default)]
 struct Processes {
-    /// The latest event of each process.
+    /// The time and the type of each process's latest event.
     latest: FxHashMap<u64, (u64, Kind)>,
-    /// What the numbers of the current file stand for.
+    /// For each process number of the current file, its number in the joined history.
     of_file: FxHashMap<u64, u64>,
-    /// No file has this number, or a larger one.
+    /// The next free number. No file has this number, or a larger one.
     unused: u64,
 }
 
-/// `parts` has the history of each of these paths. They are in the order of their first events.
+/// Joins the histories in `parts`, one for each of `paths`. They must be sorted by their first
+/// events.
 pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, HistoryError> {
     let mut joined = History::new(parts[0].header.clone(), Vec::new());
     let clients = parts.iter().flat_map(History::client_events);
@@ -68,6 +70,7 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
         processes.of_file.clear();
         let (mut time, mut rank, mut last_line) = (0, 0, 1);
         for (mut event, source) in part.events.into_iter().zip(part.sources) {
+            // Never let the time go back, so that sorting keeps the order within a file.
             if event.time > time {
                 (time, rank) = (event.time, 0);
             }
@@ -120,7 +123,7 @@ fn put_in_order(all: &mut [Placed]) {
     }
 }
 
-/// Whether a call begins after one of another file has ended in the same tick.
+/// Returns true if a call begins after a call of another file has ended in the same tick.
 fn has_invented_order(all: &[Placed]) -> bool {
     all.chunk_by(|one, other| one.time == other.time)
         .any(|tick| {
@@ -145,7 +148,8 @@ fn number_of(process: Process) -> Option<u64> {
 }
 
 impl Processes {
-    /// A process of an earlier file goes on if this event can be its next one. Otherwise it is another.
+    /// Returns the number of a file's process in the joined history. A process of an earlier file
+    /// continues if this event can be its next one. Otherwise the process gets a new number.
     fn number_for(&mut self, own: u64, time: u64, kind: Kind) -> u64 {
         let number = *self.of_file.entry(own).or_insert_with(|| {
             let goes_on = self.latest.get(&own).is_none_or(|&(latest, last_kind)| {

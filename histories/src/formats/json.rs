@@ -25,7 +25,7 @@ pub(super) struct JsonReader<R> {
     depth: usize,
     pub(super) invalid: Option<Invalid>,
     outer: JsonContainer,
-    /// The operation that showed a list to be one of operations.
+    /// The first operation of a nested list, which was read to recognise the list.
     first: Option<(Position, BTreeMap<String, Value>)>,
     /// The current client, if each client has its own list.
     client: Option<String>,
@@ -38,7 +38,7 @@ pub(super) struct JsonReader<R> {
 /// The fields that belong to an operation itself.
 const OWN_FIELDS: [Field; 6] = [Op, Client, Key, Input, Field::Value, Field::Result];
 
-/// What surrounds the operations: nothing in a `Row`, or else an array.
+/// The syntax around the operations: none in a `Row`, or else an array.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonContainer {
     Unknown,
@@ -86,8 +86,8 @@ impl<R: Read> JsonReader<R> {
         }
     }
 
-    /// Reads an object as a row. If it `may_hold` a list of operations and does, returns none, with
-    /// the first of them in `first`.
+    /// Reads an object as a row. If it `may_hold` a list of operations and does, returns `None`,
+    /// and keeps the first operation in `first`.
     fn scan_object(
         &mut self,
         names: &mut Vec<String>,
@@ -126,8 +126,8 @@ impl<R: Read> JsonReader<R> {
         Ok(Some(RawRow { place, fields }))
     }
 
-    /// Reads the name of an object's next field into `token`. Returns its position, or none at the
-    /// end of the object.
+    /// Reads the name of an object's next field into `token`. Returns its position, or `None` at
+    /// the end of the object.
     fn next_name(&mut self, is_first: bool) -> ParseResult<Option<Position>> {
         let Some(place) = self.next_element(b'}', is_first)? else {
             return Ok(None);
@@ -143,7 +143,8 @@ impl<R: Read> JsonReader<R> {
         }
     }
 
-    /// Reads an array. If it contains operations, returns none, with the first of them in `first`.
+    /// Reads an array. If it contains operations, returns `None`, and keeps the first of them in
+    /// `first`.
     fn scan_array(
         &mut self,
         name: &str,
@@ -160,6 +161,8 @@ impl<R: Read> JsonReader<R> {
                         && (!has_begin || has_role(&fields, &[Start, End, Time])) =>
                 {
                     self.depth -= 1;
+                    // Unless the field has a usual name for a list, such as `ops`, it names a
+                    // client.
                     self.client = (!synonyms::matches("list", "field", name)).then(|| name.into());
                     (self.first, self.outer) = (Some((place, fields)), Inside(depth));
                     return Ok(None);
@@ -256,6 +259,7 @@ impl<R: Read> JsonReader<R> {
         if let Some(whole) = whole.or(is_small.then_some(float as i64)) {
             return Ok(Value::Int(whole));
         }
+        // A large number with an exponent has probably lost digits.
         if self.invalid.is_none() && number.contains(['e', 'E']) && float.abs() >= 1e11 {
             let expected = format!("a whole number of 64 bits, found {number}");
             self.invalid = Some(Box::new((place, expected)));
@@ -263,7 +267,7 @@ impl<R: Read> JsonReader<R> {
         Ok(Value::Text(number.to_owned()))
     }
 
-    /// Reads a string into `token`, from behind its first quote.
+    /// Reads a string into `token`. Its opening quote is already consumed.
     fn read_string(&mut self) -> ParseResult<()> {
         let (source, bytes) = (&mut self.source, &mut self.token);
         bytes.clear();
@@ -286,7 +290,7 @@ impl<R: Read> JsonReader<R> {
         self.source.check_depth(self.depth)
     }
 
-    /// Returns the position of the next element, or skips `end` and returns none.
+    /// Returns the position of the next element, or skips `end` and returns `None`.
     #[inline(always)]
     fn next_element(&mut self, end: u8, is_first: bool) -> ParseResult<Option<Position>> {
         let next = self.skip_blanks()?;
@@ -337,7 +341,7 @@ impl<R: Read> JsonReader<R> {
         Ok(Value::Map(map))
     }
 
-    /// The operation in `first`, as a row.
+    /// Takes the operation in `first`, as a row.
     fn take_first(&mut self, names: &mut Vec<String>) -> Option<RawRow> {
         let (place, fields) = self.first.take()?;
         let (mut row, invalid) = (RawRow::new(place, fields, names), self.invalid.take());
@@ -363,7 +367,7 @@ impl<R: Read> JsonReader<R> {
         Ok(row)
     }
 
-    /// Skips the lines of text between records that stand alone.
+    /// Skips the lines of plain text between records that are not in an array.
     fn skip_messages(&mut self) -> ParseResult<()> {
         while self.skip_blanks()?.is_some_and(|next| next != b'{') {
             let place = self.source.place();
@@ -401,6 +405,7 @@ impl<R: Read> JsonReader<R> {
     }
 
     fn read_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
+        // The first object may be an operation, or a wrapper around a list of them.
         if self.outer == Unknown {
             let next = self.skip_blanks()?;
             self.outer = if self.source.eat(b'[')? { Begun } else { Row };
@@ -446,7 +451,8 @@ impl<R: Read> RecordReader for JsonReader<R> {
 
 const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"read","value":null}"#;
 
-/// Whether a line is prose. It is not if it may hold a record, or what a crash has left of one.
+/// Returns true if a line is prose. A line that may hold a record, or a fragment of one after a
+/// crash, is not.
 fn is_message(line: &[u8]) -> bool {
     let Ok(line) = str::from_utf8(line) else {
         return false;

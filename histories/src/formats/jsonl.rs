@@ -15,7 +15,8 @@ use crate::event::FinalRead;
 use crate::origin::Source;
 use crate::{Event, Header, History, Kind, Truncated, Value, numbers};
 
-/// After this many events, mistakes in them are reported before the rest is read.
+/// The number of events after which their pairing is checked, so that a mistake is reported before
+/// the rest is read.
 pub(super) const EARLY_CHECK: usize = 1 << 12;
 
 pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
@@ -97,14 +98,15 @@ fn is_final(line: &[u8]) -> bool {
     parse::<Mark>(line).is_ok_and(|mark| mark.is_final)
 }
 
-/// Few events have a wide number, so only those take the slower, exact way.
+/// Parses an event. Few events have a wide number, so only those take the slower, exact path.
 fn parse_event(line: &[u8]) -> Result<Event, (usize, String)> {
     let is_exact = |event: &Event| {
         !event.value.has_wide_number() && !event.key.as_ref().is_some_and(Value::has_wide_number)
     };
     match parse(line) {
         Ok(event) if is_exact(&event) => Ok(event),
-        // The columns of errors are right only in the line as it is.
+        // If both parsers fail, report the first error: only its column refers to the original
+        // line.
         inexact => numbers::from_json(line).or(inexact),
     }
 }

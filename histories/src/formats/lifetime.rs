@@ -1,4 +1,4 @@
-//! The meaning of the number in a field such as `ttl`, `lease_ms` or `expires_at`.
+//! Interprets the time to live in a field such as `ttl`, `lease_ms` or `expires_at`.
 
 use super::times;
 use crate::Value;
@@ -7,13 +7,13 @@ use crate::synonyms::normalize;
 /// A limit without a unit that is at least this large may count milliseconds.
 const MILLISECONDS_MIN: f64 = 100.0;
 
-/// Whether the limit is a time, and not a duration.
+/// Returns true if the limit is a point in time, and not a duration.
 pub(super) fn is_deadline(name: &str, limit: &Value) -> bool {
     let since_1970 = times::parse_number(limit).and_then(times::epoch_ticks_per_second);
     since_1970.is_some() || normalize(name).ends_with("at")
 }
 
-/// The limit in seconds, which are also the default unit. It is 0 if it is no number.
+/// Returns the limit in seconds, which are also the default unit; 0 if it is not a number.
 pub(super) fn likely_seconds(name: &str, limit: &Value) -> f64 {
     let number = times::parse_number(limit).unwrap_or(0.0);
     match times::epoch_ticks_per_second(number) {
@@ -35,7 +35,8 @@ pub(super) fn shortest_seconds(name: &str, limit: &Value) -> f64 {
     seconds
 }
 
-/// The seconds in one unit of a field, if its name shows that. `EX` and `PX` are Redis's options.
+/// Returns the seconds in one unit of a field, if its name shows that. `EX` and `PX` are Redis's
+/// options.
 fn unit_of(name: &str) -> Option<f64> {
     match &*normalize(name) {
         "ex" => Some(1.0),

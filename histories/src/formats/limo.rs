@@ -39,7 +39,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
     let mut parsed = RecordSet::new(Vocabulary::default());
     let (mut workload, mut names) = (None, Vec::new());
-    // What each thread called, with what stood there.
+    // The open call of each thread: its name and its argument.
     let mut open: HashMap<String, (String, Value)> = HashMap::new();
     while lines.next()? {
         let line = lines.text()?.trim();
@@ -80,7 +80,7 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         } else {
             let called = open.remove(thread);
             let (f, before) = called.ok_or_else(|| refuse("a call by this thread before it"))?;
-            // The result may stand at the call.
+            // The result may be written in the call instead.
             let returned = Some(parse_argument(rest.trim())).filter(|it| *it != Value::Null);
             (f, returned.unwrap_or(before))
         };
@@ -111,7 +111,7 @@ fn split_word(text: &str) -> (&str, &str) {
     text.split_at(text.find([' ', '(']).unwrap_or(text.len()))
 }
 
-/// What an argument is: a number, a name, or nothing.
+/// Parses an argument: a number, a boolean, a name, or nil.
 fn parse_argument(argument: &str) -> Value {
     match argument.trim_matches([' ', '(', ')']) {
         "" | "empty" | "Empty" => Value::Null,

@@ -1,4 +1,4 @@
-//! The lines of a file, without blank ones.
+//! Reads a file line by line, skips blank lines, and builds errors with positions.
 
 use std::io::{BufRead, Read};
 
@@ -9,7 +9,7 @@ const LINE_MAX: usize = 1 << 24;
 pub(super) struct LineReader<R> {
     source: R,
     pub(super) number: usize,
-    /// With its newline, if it has one.
+    /// The current line, with its newline if it has one.
     pub(super) line: Vec<u8>,
 }
 
@@ -22,6 +22,7 @@ impl<R: BufRead> LineReader<R> {
         }
     }
 
+    /// Advances to the next line that is not blank. Returns false at the end of the file.
     pub(super) fn next(&mut self) -> ParseResult<bool> {
         loop {
             self.line.clear();
@@ -40,7 +41,8 @@ impl<R: BufRead> LineReader<R> {
         }
     }
 
-    /// Whether this is the last line, and its writer may have been killed in the middle of it.
+    /// Returns true if this is the last line, and its writer may have been killed in the middle of
+    /// it.
     pub(super) fn is_unfinished(&self) -> bool {
         !self.line.ends_with(b"\n")
     }
@@ -59,7 +61,7 @@ impl<R: BufRead> LineReader<R> {
         self.place(column).expected(expected)
     }
 
-    /// The error for something else at `part`, which is a slice of the line.
+    /// Returns an error that points at `part`, which must be a slice of the line.
     pub(super) fn expected_at(&self, part: &str, expected: &str) -> ParseError {
         let offset = part.as_ptr() as usize - self.line.as_ptr() as usize;
         self.expected(offset + 1, expected)

@@ -1,7 +1,7 @@
 //! A log as its user names it: a file, a pipe, or several files that form one history.
 //!
-//! A log can be read again and again, with other [`Meanings`](crate::Meanings) each time. Its questions
-//! have answers that can be tried.
+//! A log can be read repeatedly, with different [`Meanings`](crate::Meanings) each time. So the
+//! answers to its questions can be tried one by one.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
@@ -23,29 +23,31 @@ use crate::origin::FileLines;
 use crate::question::Question;
 use crate::{Header, History, HistoryError, LimitReached, PackedHistory, ReadOptions};
 
-/// A record can leave open its times, its operation and its outcome. An answer that settles nothing must
-/// not make a survey endless.
+/// The maximum number of questions that a survey answers by itself. A record can leave open its
+/// times, its operation and its outcome. The limit stops an answer that settles nothing from
+/// looping forever.
 const SURVEY_QUESTIONS_MAX: usize = 8;
 
 /// The files of one history.
 #[derive(Clone)]
 pub struct Log {
     paths: Vec<PathBuf>,
-    /// One for each path.
+    /// The format of each path.
     formats: Vec<Format>,
     pipe: Option<Arc<Mutex<Pipe>>>,
 }
 
-/// Why a [`Log`] was not read. There is no third case: an answer would help, or none would.
+/// The reason why a [`Log`] was not read. There is no third case: an answer would help, or none
+/// would.
 #[derive(Debug)]
 pub enum ReadError {
     /// No answer would help.
     Failed(HistoryError),
-    /// The place, as in `calls.csv:3:1`, and what is unclear there.
+    /// The place, as in `calls.csv:3:1`, and the question about it.
     Unclear(String, Question),
 }
 
-/// A pipe is gone once it is read, so its text is kept.
+/// A pipe, with a copy of the text read so far, because a pipe can be read only once.
 struct Pipe {
     kept: Vec<u8>,
     rest: ByteStream,
@@ -59,7 +61,8 @@ impl From<HistoryError> for ReadError {
 }
 
 impl Log {
-    /// Opens a file or a pipe, and guesses its format unless it is given. The limits are those of a pipe.
+    /// Opens a file or a pipe, and guesses its format unless it is given. A pipe keeps these
+    /// `limits` for all readings.
     ///
     /// # Errors
     ///
@@ -77,7 +80,7 @@ impl Log {
             pipe = Some(Arc::new(Mutex::new(Pipe {
                 kept: Vec::new(),
                 rest: Box::new(input.into_reader()),
-                // Our own format leaves nothing open.
+                // Tribunal's own format raises no questions, so it is never read twice.
                 is_kept: format != Format::Jsonl,
             })));
         }
@@ -88,9 +91,9 @@ impl Log {
         })
     }
 
-    /// One history of the records of all these files, of which there must be at least one. A file stands
-    /// for the client of its records that name none. The same name in two files stands for two clients,
-    /// unless the later file goes on where the earlier one ends.
+    /// Creates one log from the records of all these files, of which there must be at least one. A
+    /// record that names no client belongs to a client named after its file. The same name in two
+    /// files means two clients, unless the later file continues where the earlier one ends.
     pub fn of_files(files: Vec<(PathBuf, Format)>) -> Log {
         let (paths, formats) = files.into_iter().unzip();
         Log {
@@ -100,17 +103,17 @@ impl Log {
         }
     }
 
-    /// Its files. There is at least one.
+    /// Returns the log's files. There is at least one.
     pub fn paths(&self) -> &[PathBuf] {
         &self.paths
     }
 
-    /// The format of its first file.
+    /// Returns the format of the first file.
     pub fn format(&self) -> Format {
         self.formats[0]
     }
 
-    /// Its path, if it is a single file on a disk.
+    /// Returns the log's path, if it is a single file on a disk.
     pub fn only_file(&self) -> Option<&Path> {
         match &self.paths[..] {
             [path] if path.is_file() => Some(path),
@@ -122,7 +125,7 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// If it is none, if something in it is unclear, or if a limit is reached.
+    /// If the log is not a history, if something in it is unclear, or if a limit is reached.
     pub fn read(&self, options: &ReadOptions) -> Result<History, ReadError> {
         if self.paths.len() > 1 && self.formats.iter().all(|it| *it == Format::Jsonl) {
             return self.read_own_files(options);
@@ -155,8 +158,8 @@ impl Log {
         Ok(joined_events::join(&paths, parts)?)
     }
 
-    /// Reads a long history of registers, if `is_wanted` accepts its header. `None` if it cannot be
-    /// packed: [read](Log::read) it whole then.
+    /// Reads a long history of registers, if `is_wanted` accepts its header. Returns `None` if it
+    /// cannot be packed; [read](Log::read) it whole instead.
     ///
     /// # Errors
     ///
@@ -170,7 +173,7 @@ impl Log {
             return Ok(None);
         }
 
-        // The limit of an input counts the memory of whole events.
+        // An input's memory limit assumes unpacked events, so leave that limit to the stream.
         let without_memory = ReadOptions {
             memory: None,
             ..options.clone()
@@ -187,7 +190,7 @@ impl Log {
         let mut packed = match packer {
             Ok(Some(packer)) => packer.finish(),
             Ok(None) => return Ok(None),
-            // The usual reader has more advice.
+            // Leave an early error to the usual reader, which gives more advice.
             Err(error) if error.line().is_some_and(|it| it < EARLY_CHECK) => return Ok(None),
             Err(error) => return Err(files.locate(error)),
         };
@@ -196,8 +199,8 @@ impl Log {
         Ok(Some(packed))
     }
 
-    /// What at most this many of its records say about who wrote it, and when. `None` if they are not those
-    /// of another tool, or cannot be read.
+    /// Reads at most `records_max` records, to learn who wrote the log and when. Returns `None` if
+    /// they are not another tool's records, or cannot be read.
     pub fn survey(&self, options: &ReadOptions, records_max: usize) -> Option<Survey> {
         self.only_file()?;
 
@@ -283,6 +286,7 @@ impl<'a> OpenFiles<'a> {
         self.decodings[number].open(counted, self.log.formats[number], words)
     }
 
+    /// Converts a parser's error into one that names the right file and its own line number.
     fn locate(&self, mut error: ParseError) -> ReadError {
         let lines = self.lines.borrow();
         let (path, line) = lines.locate(error.line().unwrap_or(usize::MAX));
@@ -315,7 +319,7 @@ impl<'a> OpenFiles<'a> {
 }
 
 impl Pipe {
-    /// Its text from the beginning.
+    /// Returns a reader of the pipe's text from the beginning: first the kept copy, then the rest.
     fn replay(pipe: &Mutex<Pipe>) -> impl Read {
         let mut at = 0;
         FnReader(move |into: &mut [u8]| {

@@ -1,4 +1,4 @@
-//! Operations of which several records are one: the steps of a transaction, and a request with its
+//! Merges the records that make up one operation: the steps of a transaction, or a request with its
 //! retries.
 
 use std::collections::HashMap;
@@ -32,10 +32,11 @@ fn ends_txn(record: &OpRecord) -> bool {
     matches!(txn_action(record), TxnAction::Commit | TxnAction::Rollback)
 }
 
-/// Makes one record of the steps of each transaction, if there are some: they have an id in common,
-/// or stand between a begin and a commit or rollback of one client. How that was done, in words.
+/// Merges the steps of each transaction into one record. Steps belong together if they share an id,
+/// or lie between a begin and a commit or rollback of one client. Returns a note if the file has
+/// such transactions.
 pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<String>> {
-    // Each client may count its own.
+    // Each client may number its own transactions, so the client is part of the id.
     let id = |record: &OpRecord| Some((record.client, record.extras().transaction.clone()?));
     let mut ids: HashMap<_, usize> = HashMap::new();
     let known = records.iter().filter_map(id);
@@ -45,7 +46,7 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     if !has_ends && ids.values().all(|count| *count == 1) {
         return Ok(None);
     }
-    // In the order of their times, so that each client's steps follow its begin.
+    // Sort by time, so that each client's steps follow its begin.
     let mut all = std::mem::take(records);
     all.sort_by_key(|it| it.begin);
     let mut open: HashMap<Option<Process>, usize> = HashMap::new();
@@ -76,10 +77,12 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     Ok(Some(note))
 }
 
+/// Builds one `txn` record from its steps. `has_ends` is true if the file records commits or
+/// rollbacks.
 fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     let mut micros = Vec::new();
     for step in &steps {
-        // What failed did nothing, whatever became of the rest.
+        // A failed step had no effect, whatever the outcome of the transaction.
         if txn_action(step) != TxnAction::Step || step.kind == Some(Kind::Fail) {
             continue;
         }
@@ -99,7 +102,8 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     let kind = match (end, &*steps) {
         (Some(end), _) if txn_action(end) == TxnAction::Rollback => Some(Kind::Fail),
         (Some(end), _) => end.kind,
-        // What stands alone was committed alone, unless others say when they were.
+        // Several steps without a commit have an unknown outcome, if the file records commits. A
+        // single step commits by itself.
         (None, [_, _, ..]) if has_ends => Some(Kind::Info),
         (None, [one]) => one.kind,
         (None, all) if all.iter().all(|it| it.kind == Some(Kind::Ok)) => Some(Kind::Ok),
@@ -125,9 +129,9 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     })
 }
 
-/// Makes one operation of a request and its retries: those of one client that have an id in common
-/// and ask for the same. How many retries there were, and whether the answers say that they are
-/// known.
+/// Merges a request and its retries into one operation. They come from one client, share an id, and
+/// make the same call. Returns the number of retries, and whether the responses say which ones were
+/// replayed.
 pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
     if records.iter().any(|it| it.extras().request.is_some()) {
         records.sort_by_cached_key(|it| it.begin);
@@ -146,7 +150,7 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
         };
         let call = (record.f.clone(), record.key.clone(), record.value.clone());
         let request = (record.client, id, call);
-        // What was read again is another answer, unless somebody says that it was kept.
+        // A repeated read is another operation, unless its response is marked as replayed.
         let is_another = is_replayed == Some(false) || is_replayed.is_none() && is_query(&record.f);
         let earlier = first.get(&request).filter(|_| !is_another);
         let Some(&earlier) = earlier else {
@@ -157,12 +161,13 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
         left_out[place] = true;
         match (begun.kind, record.kind) {
             (Some(Kind::Ok), _) => {}
-            // It had no effect before.
+            // The earlier attempt had no effect, so the retry replaces it.
             (Some(Kind::Fail), _) => {
                 left_out[earlier] = true;
                 left_out[place] = false;
                 first.insert(request, place);
             }
+            // The earlier outcome was unknown, so the operation lasts until the retry's response.
             (_, Some(Kind::Ok)) => {
                 begun.kind = record.kind;
                 begun.answer = record.answer.take();
@@ -182,8 +187,8 @@ pub(super) fn remove_marked(records: &mut Vec<OpRecord>, marks: Vec<bool>) {
     records.retain(|_| marks.next() != Some(true));
 }
 
-/// Leaves out the begins and ends of requests that were only answered once more. If nobody knew what
-/// became of the first, it ended with that answer.
+/// Drops the invocations and completions of retries whose response was replayed. If the first
+/// attempt had an unknown outcome, the replayed response completes it.
 pub(super) fn without_repeats(pairs: PairedRecords) -> Vec<OpRecord> {
     let mut records = pairs.records;
     let is_replayed = |it: &OpRecord| it.extras().replayed == Some(true);
@@ -192,7 +197,7 @@ pub(super) fn without_repeats(pairs: PairedRecords) -> Vec<OpRecord> {
     }
     let id = |record: &OpRecord| record.extras().request.clone();
     let mut left_out = vec![false; records.len()];
-    // Where the first request with an id ended.
+    // By client and id, the position of the first request's completion.
     let mut ended: HashMap<_, usize> = HashMap::new();
     for (place, record) in records.iter().enumerate() {
         let Some(begin) = pairs.begins[place].filter(|_| record.part == End) else {

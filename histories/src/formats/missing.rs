@@ -57,6 +57,7 @@ pub(super) fn complete_calls(
     Ok(())
 }
 
+/// Sets each missing start to the end of its client's previous call, or to 0.
 fn fill_begins(records: &mut [OpRecord]) {
     for session in sessions(records, |it| it.end) {
         let mut free = None;
@@ -69,6 +70,7 @@ fn fill_begins(records: &mut [OpRecord]) {
     }
 }
 
+/// Sets each end to the start of its client's next call, or to the last start in the file.
 fn fill_ends(records: &mut [OpRecord]) {
     let latest = records.iter().filter_map(|it| it.begin).max();
     for session in sessions(records, |it| it.begin) {
@@ -82,7 +84,8 @@ fn fill_ends(records: &mut [OpRecord]) {
     }
 }
 
-/// Whether the time of some client goes back: the lines are out of order, or threads share its name.
+/// Returns true if the time of some client goes back: the lines are out of order, or threads share
+/// its name.
 fn are_mixed(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<RawTime>) -> bool {
     let mut latest = HashMap::new();
     let mut calls = records
@@ -91,8 +94,8 @@ fn are_mixed(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<RawTime>) ->
     calls.any(|(client, time)| latest.insert(client, time) > Some(time))
 }
 
-/// The positions of each client's calls, step by step. If the lines are mixed, the calls of one tick are
-/// one step, because nothing shows their order.
+/// Returns the positions of each client's calls, step by step. If the lines are mixed, the calls of
+/// one tick are one step, because nothing shows their order.
 fn sessions(
     records: &[OpRecord],
     time_of: fn(&OpRecord) -> Option<RawTime>,
@@ -116,7 +119,7 @@ fn sessions(
     sessions
 }
 
-/// Completes records of which each is one end of an operation.
+/// Completes records that are each an invocation or a completion.
 pub(super) fn complete_events(
     records: &mut Vec<OpRecord>,
     parsed: &mut RecordSet,
@@ -127,6 +130,7 @@ pub(super) fn complete_events(
         if let Some([_, second]) = records.windows(2).find(|both| both.iter().all(is_begin)) {
             ambiguity::ask_for_clients(records, second.place)?;
         }
+        // With invocations, all records belong to one client. Without, each gets its own.
         for (record, number) in records.iter_mut().zip(0..) {
             record.client = Some(Process::Client(if have_begins { 0 } else { number }));
         }
@@ -152,11 +156,11 @@ pub(super) fn complete_events(
     Ok(())
 }
 
-/// Begins every operation of which the end alone is there: as early as it may have been, which
-/// is when its client was free.
+/// Adds an invocation for each completion, as early as possible: right after its client's previous
+/// completion.
 fn begin_all(records: &mut Vec<OpRecord>) {
     let ends = std::mem::take(records);
-    // Of each client the place behind which its next operation may begin.
+    // By client, the position at which its next operation may begin.
     let mut free: HashMap<Option<Process>, usize> = HashMap::new();
     let mut begins: Vec<Vec<OpRecord>> = ends.iter().map(|_| Vec::new()).collect();
     for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
@@ -169,7 +173,7 @@ fn begin_all(records: &mut Vec<OpRecord>) {
     }
 }
 
-/// The begin of an operation of which only the end is there.
+/// Builds the invocation of an operation from its completion.
 fn begin_of(end: &OpRecord, time: Option<RawTime>) -> OpRecord {
     OpRecord {
         place: end.place,

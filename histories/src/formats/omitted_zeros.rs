@@ -1,5 +1,5 @@
-//! Files that leave out the number 0, as Go does with `omitempty`: the first client, the time of the first
-//! calls, and the duration of a quick one.
+//! Restores the zeros in files that leave them out, as Go does with `omitempty`: the first client,
+//! the time of the first calls, and the duration of a quick call.
 //!
 //! A missing number is taken for 0 only if no record has a 0 there, and the others come close to it.
 
@@ -16,22 +16,22 @@ use crate::objects::is_query;
 use crate::origin::FileLines;
 use crate::{Choice, Kind, Process, Question, Value};
 
-/// The calls within the first tick of a clock are followed by others within a pause of so many ticks.
+/// The latest that the first recorded time may be, in ticks, for missing times to count as 0.
 const FIRST_TIME_MAX: i128 = 100_000;
 
-/// Nobody has so many clients, each of which ends its calls within that tick.
+/// The maximum number of records without times. No real log has more calls in its first tick.
 const UNTIMED_MAX: usize = 10_000;
 
-/// If the shortest duration is longer, none was rounded to 0.
+/// The longest that the shortest duration may be. Above this, no duration was rounded to 0.
 const SHORTEST_DURATION_MAX: f64 = 2.0;
 
 #[derive(Default)]
 pub(super) struct OmittedZeros {
-    /// The numbers of the records without times, which count as 0 for now.
+    /// The numbers of the records without times, whose times provisionally count as 0.
     untimed: Vec<u32>,
-    /// What is wrong with the first of them, if they are no zeros.
+    /// The error for the first of those records, in case their times are not zeros.
     error: Option<ParseError>,
-    /// Whether a zero was filled in or asked about, which only a whole file justifies.
+    /// True if a zero was filled in or asked about, which only a whole file justifies.
     pub(super) are_suspected: bool,
 }
 
@@ -51,13 +51,15 @@ impl OmittedZeros {
         self.untimed.push(record.number);
     }
 
-    /// The deferred error comes before any that a later record has.
+    /// Returns the deferred error if there is one, because it comes earlier in the file than
+    /// `later`.
     pub(super) fn first_error(&mut self, later: ParseError) -> ParseError {
         self.error.take().unwrap_or(later)
     }
 
-    /// Accepts the records without times, if they are the first of their file in a log that counts from 0. A
-    /// call with a duration may have been written later, but before the others of its client.
+    /// Accepts the records without times, if they are the first of their file in a log that counts
+    /// from 0. A call with a duration may have been written later, but before the other calls of
+    /// its client.
     pub(super) fn confirm_times(
         &mut self,
         records: &[OpRecord],
@@ -80,7 +82,8 @@ impl OmittedZeros {
             }
             timed_clients.insert(record.client);
             let times = record.begin.into_iter().chain(record.end);
-            // A call of no whole tick may begin in the first one, and end among the calls of the second.
+            // A call shorter than a tick may begin in the first tick, and end among the calls of
+            // the second.
             if times.clone().any(|it| it > UNIT) {
                 timed_files.insert(file);
             }
@@ -112,8 +115,8 @@ impl OmittedZeros {
         }
     }
 
-    /// Gives the duration 0 to calls that lack one and show no other outcome than success. If they may also
-    /// be calls that never ended, this is a question.
+    /// Gives the duration 0 to calls that lack one and whose outcome is not marked as unknown.
+    /// Returns a question if they may also be calls that never ended.
     pub(super) fn fill_durations(
         &mut self,
         records: &mut [OpRecord],
@@ -169,7 +172,7 @@ impl OmittedZeros {
     }
 }
 
-/// Whether a call has an outcome, or is a read that has returned a value.
+/// Returns true if a call has an outcome, or is a read that returned a value.
 fn has_surely_ended(record: &OpRecord, words: &mut Vocabulary) -> bool {
     let meaning = words.combine(&record.extras().statuses, record.place);
     let is_answered = record.answer.as_ref().is_some_and(|it| *it != Value::Null);

@@ -7,12 +7,16 @@
 //! - the order of the lines is known to be real ([`events`]), or
 //! - both belong to one session ([`turns`]).
 //!
-//! A history is a sequence of events, and that cannot say all of this at once. If the sessions `a` and `b`
-//! each take a *turn*, ending one call and beginning the next, in the same tick, any sequence also puts a
-//! call of one before a call of the other (Fishburn, "Intransitive Indifference with Unequal Indifference
-//! Intervals", 1970, theorem 4). So a file is read with more order than it proves, or with less: [`Ties`]
-//! chooses. The first can only show that it is valid, and the second only that it is not. The checker of
-//! linearizability takes a guess back to what it proves, by the times and the processes of its events.
+//! A history is a sequence of events, and a sequence cannot express all of this at once. A session
+//! takes a *turn* when it ends one call and begins the next in the same tick. If the sessions `a`
+//! and `b` each take a turn in the same tick, any sequence also puts a call of one before a call of
+//! the other (Fishburn, "Intransitive Indifference with Unequal Indifference Intervals", 1970,
+//! theorem 4).
+//!
+//! So a file is read with more order than it proves, or with less: [`Ties`] chooses. More order can
+//! only show that the history is valid, and less order only that it is invalid. The checker of
+//! linearizability reduces a guess to the proved order, by the times and the processes of its
+//! events.
 
 pub(crate) mod events;
 mod processes;
@@ -30,44 +34,48 @@ use super::calls::CallSpan;
 use super::times;
 use crate::{Choice, History, Kind, OpenQuestion, Question};
 
-/// How to order the calls of a log where its times do not.
+/// The way to order the calls of a log where its times do not.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Ties {
-    /// Only as the file proves. A client may become several processes. A violation is certain.
-    Proved,
-    /// Also as the client with this number, below [`OpenOrder::tied_clients`], made its calls.
-    OfClient(usize),
-    /// As every client made its calls, which also orders some calls of different clients. A valid verdict
+    /// Use only the order that the file proves. A client may become several processes. A violation
     /// is certain.
+    Proved,
+    /// Also keep the order of one client's calls. Its number is below [`OpenOrder::tied_clients`].
+    OfClient(usize),
+    /// Keep the order of every client's calls, which also orders some calls of different clients. A
+    /// valid verdict is certain.
     Guessed,
-    /// The guess with this number, below [`OpenOrder::guesses`]. A violation is certain if each has one.
+    /// Use the guess with this number, below [`OpenOrder::guesses`]. A violation is certain if
+    /// every guess has one.
     Candidate(usize),
 }
 
-/// Which order of a log of events is real, as its user says.
+/// The real order of a log of events, as declared by the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RealOrder {
-    /// That of its lines.
+    /// The order of the lines.
     Lines,
-    /// That of its times, even if some have fewer digits than others.
+    /// The order of the times, even if some have fewer digits than others.
     Times,
 }
 
-/// What a file leaves open about the order of its calls.
+/// The uncertainty that a file leaves about the order of its calls.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OpenOrder {
-    /// Whether the history has an order that the file does not prove.
+    /// True if the history has an order that the file does not prove.
     pub is_guessed: bool,
     /// The number of readings with [`Ties::OfClient`] that have more order than [`Ties::Proved`].
     pub tied_clients: usize,
     /// The number of readings with [`Ties::Candidate`], among which is the real order.
     pub guesses: usize,
-    /// Set if a violation in these readings is no verdict. It is one with the first answer.
+    /// The question to ask before a violation in these readings counts. The violation is real under
+    /// the first answer.
     pub about_sessions: Option<Question>,
-    /// Set if the guess is the order of the lines, which may be real. That is the first answer.
+    /// The question to ask if the guess is the order of the lines. The first answer says that this
+    /// order is real.
     pub about_lines: Option<Question>,
     /// [`OpenOrder::about_sessions`] with flags for answers.
     pub doubt: Option<OpenQuestion>,
@@ -77,7 +85,7 @@ pub struct OpenOrder {
     pub piped_text: Option<Arc<[u8]>>,
 }
 
-/// What is known about the order of a file, apart from its times.
+/// The facts about the order of a file, apart from its times.
 #[derive(Default)]
 pub(super) struct Evidence {
     pub(super) ties: Option<Ties>,
@@ -88,13 +96,14 @@ pub(super) struct Evidence {
     pub(super) slack: Slack,
     /// The resolution of each client whose times have fewer digits than others.
     pub(super) coarse_clients: BTreeMap<Option<u64>, u64>,
-    /// Whether it has Jepsen's `:index`, which counts events as they happen.
+    /// True if the file has Jepsen's `:index`, which counts events as they happen.
     pub(super) is_indexed: bool,
-    /// Whether its lines are those of several files, one after the other.
+    /// True if the lines are those of several files, one after the other.
     pub(super) has_several_files: bool,
 }
 
-/// How far one end of each call was moved outwards, because it was computed from a rounded duration.
+/// The distance by which one end of each call was moved outwards, because it was computed from a
+/// rounded duration.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Slack {
     #[default]
@@ -144,7 +153,7 @@ pub(super) fn order_calls(
     history: &mut History,
 ) -> SessionMap {
     for call in calls.iter_mut().filter(|it| it.outcome == Kind::Fail) {
-        // What never happened is over, whenever that was known.
+        // A failed call had no effect, so it may end at once if it has no end.
         call.end = call.end.or(Some(call.begin));
     }
 
@@ -152,6 +161,7 @@ pub(super) fn order_calls(
     let (tied, doubt) = (turns.tied_clients(), evidence.doubt(&turns));
     match evidence.ties() {
         Ties::Proved if evidence.has_mixed_resolutions() => widen(calls, evidence),
+        // Threads may share a name, so no turn is proved.
         Ties::Proved if doubt.is_some() => {}
         Ties::Proved => turns.apply(calls, |client| Some(client) == evidence.favoured_client),
         Ties::OfClient(number) => turns.apply(calls, |client| tied.get(number) == Some(&client)),
@@ -187,7 +197,8 @@ pub(super) fn order_calls(
     sessions
 }
 
-/// A coarse time may be rounded up by half a tick, or cut by nearly a whole one.
+/// Widens the calls of clients with coarse times. Such a time may be rounded up by half a tick, or
+/// cut by nearly a whole one.
 fn widen(calls: &mut [CallSpan], evidence: &Evidence) {
     for call in calls {
         if let Some(tick) = evidence.coarse_clients.get(&call.client) {
@@ -197,11 +208,12 @@ fn widen(calls: &mut [CallSpan], evidence: &Evidence) {
     }
 }
 
-/// The events of ordered calls, each with the position of its call.
+/// Returns the events of calls that are sorted by their starts, each with the position of its call.
 pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
     let mut ordered = Vec::with_capacity(2 * calls.len());
     let mut waiting = calls.iter().zip(0..).peekable();
     let mut ends = BinaryHeap::new();
+    // Each round emits all events of the next tick.
     loop {
         let next_begin = waiting.peek().map(|(call, _)| call.begin);
         let next_end = ends.peek().map(|Reverse((end, _))| *end);
@@ -229,12 +241,14 @@ pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
     }
 }
 
-/// The starts come first, then the turns, and then the ends.
+/// Orders the events of one tick: the starts first, then the turns, and then the ends.
 fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
     let process_of = |(place, _): &(u32, Kind)| calls[*place as usize].process();
     events.sort_unstable_by_key(|event| (process_of(event), *event));
 
     let (mut starts, mut turns, mut ends) = (Vec::new(), Vec::new(), Vec::new());
+    // Within a tick, a process has an optional start, then pairs of an end and a start, then an
+    // optional end.
     for mut of_process in events.chunk_by(|one, other| process_of(one) == process_of(other)) {
         if let [start @ (_, Kind::Invoke), rest @ ..] = of_process {
             starts.push(*start);
@@ -252,8 +266,9 @@ fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
     }
 }
 
-/// Warns of a clock that orders little, because most calls share their start and their end with those of
-/// another client. If it orders next to nothing, no verdict is valid. Returns whether it is such a clock.
+/// Warns of a clock that orders little, because most calls share their start and their end with
+/// those of another client. If the clock orders almost nothing, the verdict cannot be valid.
+/// Returns true for either kind of clock.
 ///
 /// Sorts the calls by their times and clients.
 pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> bool {
@@ -266,7 +281,8 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
     );
     let is_tie = |tick: &&[CallSpan]| {
         let (first, last) = (tick[0], tick[tick.len() - 1]);
-        // Longer calls really overlap. Only made-up times are small.
+        // A call longer than one tick really overlaps others. Only large times come from a real
+        // clock; small ones are made up.
         let longest = if first.begin > 10_u64.pow(15) {
             digit
         } else {
@@ -289,6 +305,7 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
     if all <= 2 || tied * 2 <= all {
         return false;
     }
+    // With at most three distinct spans, a valid verdict would mean nothing.
     if ticks.count() > 3 {
         history.warnings.push(text);
     } else {

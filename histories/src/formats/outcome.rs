@@ -1,8 +1,11 @@
-//! Pass 4: what became of each operation, and what it was answered.
+//! Pass 4 of the import: decides the outcome of each operation (ok, fail or info), and its
+//! response.
 //!
-//! An answer may say it in other ways: with a word such as `timeout`, an object with the value in
-//! it, or one of the many ways to say no. A text that somebody wrote is a value, whatever it says
-//! elsewhere; so is an object where objects are written.
+//! A response may also carry the outcome: as a word such as `timeout`, as an object around the
+//! value, or as one of the many ways to say no. A text that some client wrote is always a value,
+//! even if it looks like such a word. So is an object, in a file where clients write objects.
+//!
+//! In the names of this module, an *answer* is the response of the system under test.
 
 mod answer;
 pub(super) mod empty_takes;
@@ -47,31 +50,32 @@ pub(super) const ALL_FIELDS: &str = "*";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meanings {
     words: BTreeMap<String, Kind>,
-    /// The outcomes of some calls only, by their [`marks`] in small letters.
+    /// The outcomes that apply only to some calls, by their [`marks`] in lower case.
     marks: BTreeMap<String, Kind>,
     fields: BTreeMap<String, String>,
-    /// What operations are, by what the file calls them.
+    /// The usual name of each operation, by the file's name for it.
     operations: BTreeMap<String, String>,
-    /// Set if the operations are the user's own.
+    /// The operations that the user's model defines, if it does.
     pub(super) own_operations: Option<OwnOperations>,
-    /// Whether fractions and large numbers are numbers, and not texts.
+    /// True if fractions and large numbers are numbers, and not texts.
     pub(super) keeps_numbers: bool,
-    /// How calls with equal times are ordered. The default is [`Ties::Proved`], except for locks, whose
-    /// holders must stay one process each.
+    /// The way to order calls with equal times. The default is [`Ties::Proved`], except for locks,
+    /// whose holders must stay one process each.
     pub ties: Option<Ties>,
-    /// With [`Ties::Proved`], the client of this name keeps its order also in the ticks in which others take
-    /// a turn. A violation is still certain.
+    /// With [`Ties::Proved`], the client that keeps its order even in the ticks in which others
+    /// take a turn. A violation is still certain.
     pub favoured_client: Option<String>,
-    /// Which order of a log of events is real; by default, the file shows it.
+    /// The real order of a log of events; by default, the file shows it.
     pub order: Option<RealOrder>,
-    /// Whether answers are compared as they are, and never decoded.
+    /// True if responses are compared as they are, and never decoded.
     pub is_literal: bool,
-    /// Whether a line that repeats another is left out; by default it counts, and is a question.
+    /// True if a line that repeats another is left out. By default it counts, and raises a
+    /// question.
     pub drops_duplicates: Option<bool>,
 }
 
 impl Meanings {
-    /// Takes a choice in, unless it is about the check of the history.
+    /// Applies a choice, unless it is about the check of the history.
     pub fn choose(&mut self, choice: &Choice) {
         match choice {
             Choice::Field(name, meaning) => drop(self.say_field(name, meaning)),
@@ -83,9 +87,10 @@ impl Meanings {
         }
     }
 
-    /// `word` stands for this outcome, whatever it usually means. `FIELD:VALUE` gives the outcome to
-    /// operations whose field has that value, and `FIELD:*` to all that have the field. `OPERATION:WORD` gives
-    /// it to the calls of that operation that ended with that word, and `OPERATION:*` to all its calls.
+    /// Declares that `word` means this outcome, whatever it usually means. `FIELD:VALUE` gives the
+    /// outcome to operations whose field has that value, and `FIELD:*` to all that have the field.
+    /// `OPERATION:WORD` gives it to the calls of that operation that ended with that word, and
+    /// `OPERATION:*` to all its calls.
     pub fn say(&mut self, word: &str, outcome: Kind) {
         if word.contains(':') {
             self.marks.insert(word.to_lowercase(), outcome);
@@ -93,9 +98,9 @@ impl Meanings {
         self.words.insert(normalize(truncate(word)), outcome);
     }
 
-    /// The field `name` has the meaning of `known`, such as `value` or `start`; with `none`, it is
-    /// ignored. The name `*` stands for all unknown fields, and only takes `none`. Returns false if
-    /// there is no field `known`.
+    /// Declares that the field `name` has the meaning of `known`, such as `value` or `start`; with
+    /// `none`, it is ignored. The name `*` stands for all unknown fields, and only takes `none`.
+    /// Returns false if there is no field `known`.
     pub fn say_field(&mut self, name: &str, known: &str) -> bool {
         let is_known = Field::declared(known).is_some() && (name != ALL_FIELDS || known == "none");
         if is_known {
@@ -104,20 +109,20 @@ impl Meanings {
         is_known
     }
 
-    /// `word` is the file's name for the operation `name`, such as `read`.
+    /// Declares that `word` is the file's name for the operation `name`, such as `read`.
     pub fn say_operation(&mut self, word: &str, name: &str) {
         self.operations.insert(word.to_owned(), name.to_owned());
     }
 
-    /// The operations are the user's own: no name has its usual meaning, and all arguments and
-    /// answers stay as they are written.
+    /// Declares that the operations are the user's own: no name has its usual meaning, and all
+    /// arguments and responses stay as they are written.
     pub fn keep_operations(&mut self) {
         self.own_operations.get_or_insert_default();
         self.keep_numbers();
     }
 
-    /// Fractions and large numbers [stay numbers](crate::numbers). By default they become texts, which
-    /// is enough for a checker that only compares values.
+    /// Makes fractions and large numbers [stay numbers](crate::numbers). By default they become
+    /// texts, which is enough for a checker that only compares values.
     pub fn keep_numbers(&mut self) {
         self.keeps_numbers = true;
     }
@@ -153,7 +158,7 @@ impl Meanings {
             .map_or_else(|| Field::named(name), Field::declared)
     }
 
-    /// Whether the user has said what an ignored field means.
+    /// Returns true if the user has said what an ignored field means.
     pub(super) fn explains(&self, name: &str) -> bool {
         let prefix = name.to_lowercase() + ":";
         self.ignores(name)
@@ -161,7 +166,7 @@ impl Meanings {
             || self.marks.keys().any(|it| it.starts_with(&prefix))
     }
 
-    /// Whether the user has said that the field of this name changes nothing.
+    /// Returns true if the user has said that the field of this name changes nothing.
     pub(super) fn ignores(&self, name: &str) -> bool {
         self.field(name) == Some("none")
     }
@@ -179,7 +184,7 @@ impl Meanings {
     }
 }
 
-/// Settles the outcome and the answer of every operation, and notes its decisions in `history`.
+/// Decides the outcome and the response of every operation, and notes its decisions in `history`.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     parsed: &mut RecordSet,
@@ -189,6 +194,7 @@ pub(super) fn resolve_outcomes(
         .words
         .meanings
         .apply_marks(pairs, &mut parsed.mark_usage);
+    // If a model defines the operations, no name has its usual meaning.
     if let Some(operations) = parsed.words.meanings.own_operations.clone() {
         if parsed.has_nan_for_nil {
             own_operations::replace_nans(pairs);
@@ -199,6 +205,7 @@ pub(super) fn resolve_outcomes(
         return Ok(());
     }
 
+    // First learn the conventions of the file from all records.
     let omitted = &mut parsed.omitted_false;
     omitted.observe(pairs, &mut parsed.words);
     if let Some(question) = omitted.resolve(pairs, &mut parsed.words) {
@@ -208,7 +215,7 @@ pub(super) fn resolve_outcomes(
     let style = &mut parsed.style;
     style.observe(pairs, &parsed.words.meanings);
     parsed.decisions.answers = style.rules;
-    // Whether an operation of each name says what was asked or answered, and where the first stands.
+    // By name, the position of the first operation, and whether any has an argument or a response.
     let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
     for place in 0..pairs.records.len() {
         let begun = pairs.begins[place];
@@ -217,7 +224,7 @@ pub(super) fn resolve_outcomes(
             continue;
         }
         let is_whole = record.part == Whole;
-        // An end need not repeat what is done.
+        // A completion need not repeat the name of its operation.
         let f = match (&*record.f, begun) {
             ("", Some(begun)) => pairs.records[begun].f.clone(),
             _ => std::mem::take(&mut pairs.records[place].f),
@@ -236,6 +243,7 @@ pub(super) fn resolve_outcomes(
         parsed.words.of_call = marked.and_then(|it| it.meaning.clone());
         parsed.words.refusal = None;
 
+        // Decide the outcome from the record's type and its status fields.
         let statuses = &record.extras().statuses;
         let meaning = match record.kind {
             Some(Kind::Ok) if it.is_marked_as_miss(answer.as_ref(), &parsed.words) => {
@@ -272,9 +280,11 @@ pub(super) fn resolve_outcomes(
                 None => drop(has_data.insert(it.f.clone(), (it.place, is_given))),
             }
         }
-        // A table may only have left it out.
+        // An explicit nil shows that the file can express a miss. A missing value does not: a table
+        // may have left it out.
         history.says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
         let is_wrapped = it.is_read && it.is_whole && matches!(answer, Some(Value::Map(_)));
+        // The response may still change the outcome.
         let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
         history.says_nothing |= is_wrapped && outcome == Kind::Ok && value == Value::Null;
         let ending = Ending {
@@ -292,6 +302,7 @@ pub(super) fn resolve_outcomes(
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }
+        // Write the result back, as another operation if that one checks the response.
         match restated.flatten() {
             Some(Restated {
                 f,
@@ -307,7 +318,8 @@ pub(super) fn resolve_outcomes(
             None => {
                 (record.f, *record.result_mut()) = (it.f, Some(value));
                 if let Some(begun) = begun {
-                    // The value beside the answer of a read was none of its begin.
+                    // A value next to a read's response came from the completion, so it is not the
+                    // argument.
                     let is_of_end = it.is_read && it.is_whole && !is_whole;
                     pairs.records[begun].value = it.argument.filter(|_| !is_of_end);
                 }
@@ -319,11 +331,12 @@ pub(super) fn resolve_outcomes(
         parsed.clock.steps.observe(&pairs.records);
     }
 
-    // Now the fields of answers are known, too.
+    // Apply the marks again, because the fields of responses are known only at this point.
     parsed
         .words
         .meanings
         .apply_marks(pairs, &mut parsed.mark_usage);
+    // If no operation of some name has data, ask which field holds it.
     let mut has_data: Vec<_> = has_data.into_iter().collect();
     has_data.sort_by_key(|(_, (place, _))| place.line);
     for (f, (place, is_given)) in has_data {
@@ -337,22 +350,23 @@ pub(super) fn resolve_outcomes(
     Ok(())
 }
 
-/// An operation whose answer is settled.
+/// An operation whose response is being resolved.
 struct PendingAnswer {
     f: String,
-    /// Whether it answers with what it found.
+    /// True if the operation returns a value that it found.
     is_read: bool,
-    /// Whether its answer has a field of its own, as in a record with both its begin and its end. The value of
-    /// any other end may only repeat the call.
+    /// True if the response has a field of its own, as in a record with both a start and an end.
+    /// The value of any other completion may only repeat the argument.
     is_whole: bool,
-    /// Whether it ended with Jepsen's `:ok`, which no word in its answer takes back.
+    /// True if the operation ended with Jepsen's `:ok`, which no word in its response overrides.
     is_certain: bool,
     argument: Option<Value>,
     place: Position,
 }
 
 impl PendingAnswer {
-    /// An end with a field for its answer counts as a whole operation from now on.
+    /// Takes the response out of a record. A completion with a field for its response is then
+    /// treated as a whole operation.
     fn take_answer(&mut self, record: &mut OpRecord) -> Option<Value> {
         if self.is_whole || record.answer.is_none() {
             return record.result_mut().take();
@@ -366,7 +380,8 @@ impl PendingAnswer {
         record.answer.take()
     }
 
-    /// Whether the user has said that a read with `false` has succeeded, and it has no value but a zero.
+    /// Returns true if the user has said that a read with `false` succeeded, and this read has no
+    /// value but a zero.
     fn is_marked_as_miss(&self, answer: Option<&Value>, words: &Vocabulary) -> bool {
         let says_no = matches!(&words.of_call, Some((word, _)) if status_words::is_no(word));
         if !self.is_read || !says_no {
@@ -381,14 +396,14 @@ impl PendingAnswer {
         is_zero(value.as_ref())
     }
 
-    /// Whether another field, such as `found`, may say that a read found nothing. A value that is
-    /// `:ok` stands, unless it is what Go records in place of nil.
+    /// Returns true if another field, such as `found`, may say that a read found nothing. A value
+    /// with Jepsen's `:ok` is trusted, unless it is Go's zero value.
     fn may_be_miss(&self, answer: Option<&Value>) -> bool {
         self.is_read && (is_zero(answer) || !self.is_certain)
     }
 }
 
-/// Whether it is nothing, or what Go records in its place.
+/// Returns true for a missing value, nil, or a zero value that Go records in place of nil.
 pub(super) fn is_zero(value: Option<&Value>) -> bool {
     match value {
         None | Some(Value::Null | Value::Int(0)) => true,

@@ -1,8 +1,8 @@
-//! Files whose operations are the user's own, because a model defines them.
+//! Reads files whose operations are the user's own, because a model defines them.
 //!
 //! The readers know what `get`, `commit` or `transfer` usually mean, and repair records by that
-//! knowledge. A model may mean anything by these names. So they are masked while a file is read, and
-//! arguments and answers stay as they are written.
+//! knowledge. A model may mean anything by these names. So the names are masked with a prefix while
+//! a file is read, and arguments and responses stay as they are written.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use super::source::ParseResult;
 use crate::escape::{in_line, shell_flag};
 use crate::{Header, History, Kind, Process, Value, synonyms};
 
-/// No table of names has a word that begins like this.
+/// The prefix of a masked name. No table of names has a word that begins like this.
 const MASK: &str = "own:";
 
 /// The workload in the header of such a file.
@@ -50,7 +50,7 @@ pub(super) fn unmask(history: &mut History) {
     history.header = Header::new(WORKLOAD);
 }
 
-/// Pass 4 for such a file: settles the outcome and the answer of every operation.
+/// Pass 4 for such a file: decides the outcome and the response of every operation.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     operations: &OwnOperations,
@@ -67,7 +67,7 @@ pub(super) fn resolve_outcomes(
             pairs.records[end].f = pairs.records[begin].f.clone();
         }
 
-        // If the operation takes nothing, the only value of its record is the answer.
+        // If the operation takes no argument, the only value of its record is the response.
         if parameters(operations, &pairs.records[end].f).is_some_and(<[String]>::is_empty) {
             let value = pairs.records[begin].value.take();
             let record = &mut pairs.records[end];
@@ -81,8 +81,8 @@ pub(super) fn resolve_outcomes(
         *has_answers.entry(record.f.clone()).or_default() |= record.result().is_some();
     }
 
-    // An operation that never has an answer is only acknowledged, which a history shows as its
-    // argument. If only some have none, the writer of the file has left out nil.
+    // An operation that never has a response is only acknowledged, which a history shows as its
+    // argument. If only some calls have none, the writer of the file has left out nil.
     for &end in &ends {
         if !has_answers[&pairs.records[end].f] {
             let argument = pairs.records[pairs.begins[end].unwrap_or(end)]
@@ -108,8 +108,8 @@ fn outcome(record: &OpRecord, words: &mut Vocabulary) -> ParseResult<Kind> {
     })
 }
 
-/// Names the flag for an answer such as `timeout`, which the writer of the file may have meant as
-/// an outcome.
+/// Returns a note with the flag for a response such as `timeout`, which the writer of the file may
+/// have meant as an outcome.
 pub(super) fn answer_note(pairs: &PairedRecords) -> Option<String> {
     let mut answers = BTreeSet::new();
     for record in &pairs.records {

@@ -1,4 +1,4 @@
-//! Pass 3: each begin meets its end.
+//! Pass 3 of the import: pairs each invocation with its completion.
 //!
 //! Before that, [`times`] gives all times one unit, and [`missing`] fills in what is left out.
 
@@ -15,10 +15,11 @@ use crate::{History, Process};
 /// The records of a file, and where each operation begins.
 pub(super) struct PairedRecords {
     pub(super) records: Vec<OpRecord>,
-    /// The begin of each end; of others themselves.
+    /// For each completion, the position of its invocation, if it has one. Any other record has its
+    /// own position.
     pub(super) begins: Vec<Option<usize>>,
     pub(super) are_whole: bool,
-    /// Whether clients were made up, since no record names one.
+    /// True if clients were made up, because no record names one.
     pub(super) has_made_up: bool,
 }
 
@@ -28,6 +29,7 @@ pub(super) fn pair_records(
     history: &mut History,
 ) -> ParseResult<PairedRecords> {
     let mut records = std::mem::take(&mut parsed.records);
+    // A file has either whole operations or separate events, never both.
     let is_whole = |record: &&OpRecord| record.part == Whole && !record.is_nemesis();
     let first = records.iter().find(is_whole);
     if let (Some(first), Some(other)) = (first, records.iter().find(|it| it.part != Whole)) {
@@ -53,12 +55,13 @@ pub(super) fn pair_records(
     parsed.decisions.are_whole = are_whole;
     parsed.decisions.has_made_up = has_made_up;
 
+    // Invocations that earlier batches left open may complete in this one.
     if let Some(earlier) = &mut parsed.earlier {
         records.splice(..0, earlier.open.drain(..));
     }
     let begins = find_begins(&records);
     for (record, begin) in records.iter().zip(&begins) {
-        // An end need not repeat what is done, if its begin says it.
+        // A completion need not repeat the name of its operation, if its invocation has it.
         if record.f.is_empty() && begin.is_none_or(|begin| records[begin].f.is_empty()) {
             return Err(missing_function(record.place));
         }

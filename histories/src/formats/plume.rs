@@ -38,6 +38,8 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
         if current != id {
             current = id;
             let known = begun.entry(session).or_default();
+            // A transaction's lines may be interrupted by another's. Each run of aborted lines is a
+            // new transaction.
             match known.number(transaction) {
                 _ if transaction == ABORTED => {
                     sessions.begin(session, false, Some(lines.number));
@@ -56,7 +58,7 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
     Ok(sessions.finish())
 }
 
-/// Some tools use hashes as keys, which may not fit an `i64`.
+/// Interns a key or a value. Some tools use hashes as keys, which may not fit an `i64`.
 fn intern_number(sessions: &mut SessionBuilder, number: u64) -> Atom {
     let small = i64::try_from(number).ok();
     small.and_then(Atom::of_int).unwrap_or_else(|| {
@@ -65,7 +67,8 @@ fn intern_number(sessions: &mut SessionBuilder, number: u64) -> Atom {
     })
 }
 
-/// A session's transactions. Their numbers mostly grow, and then a new one needs no look-up.
+/// Maps a session's transaction ids to their numbers. Ids mostly grow, and then a new one needs no
+/// look-up.
 #[derive(Default)]
 struct SessionTxns {
     growing: Vec<(i64, u32)>,

@@ -104,6 +104,7 @@ fn parse_line(
         line.expected(1, expected)
     };
     let has_process = is_number(0);
+    // fptlin begins with three numbers: process, begin and end. PolyLin has the times last.
     let (method_at, begin_at, values_end) = match has_process && is_number(1) && is_number(2) {
         true => (3, 1, words.len()),
         false => {
@@ -132,6 +133,7 @@ fn parse_line(
     let first = value(0)?;
     let puts = |f| (f, Value::Int(first), Value::Int(first), 1);
     let takes = |f| (f, Value::Null, (first != -1).then_some(first).into(), 1);
+    // `count` is the number of values that the line must have.
     let (f, argument, result, count) = match method.as_str() {
         "enq" => puts("enqueue"),
         "deq" => takes("dequeue"),

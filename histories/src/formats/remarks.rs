@@ -1,7 +1,7 @@
-//! The lines that a reader has not taken as they stand.
+//! Collects *remarks*: warnings about lines that a reader skipped or had to repair.
 //!
-//! Every byte of a file belongs to an operation, or to something that its format says is none, such as a
-//! comment. All else is an error, or a remark with its line. Only an unfinished last line is
+//! Every byte of a file belongs to an operation, or to something that its format allows, such as a
+//! comment. Anything else is an error, or a remark with its line. Only an unfinished last line is
 //! [dropped](crate::Truncated).
 
 use std::collections::BTreeMap;
@@ -9,7 +9,8 @@ use std::ops::RangeInclusive;
 
 use crate::origin::FileLines;
 
-/// This many stretches of lines fill about two lines of a terminal. Further ones are counted.
+/// The number of ranges of lines that a warning lists: about two lines of a terminal. Further lines
+/// are only counted.
 const STRETCHES_MAX: usize = 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,12 +65,12 @@ impl Remarks {
         }
     }
 
-    /// One sentence for each kind of remark.
+    /// Returns one sentence for each kind of remark.
     pub(super) fn warnings(&self) -> Vec<String> {
         self.warnings_in(&FileLines::default())
     }
 
-    /// The same for lines that may be those of several files.
+    /// Like `warnings`, for lines that may belong to several files.
     pub(super) fn warnings_in(&self, files: &FileLines) -> Vec<String> {
         let all = self.0.iter();
         all.map(|(remark, lines)| format!("{}: {}", lines.describe(files), remark.words()))

@@ -1,6 +1,7 @@
-//! Pass 1: a file becomes rows of named fields, whatever it is written in.
+//! Pass 1 of the import: turns a file in any notation into rows of named fields.
 //!
-//! A list of records that is a field of a record becomes rows of its own: those of one client.
+//! If a field of a record holds a list of records, each of those becomes a row, and all belong to
+//! one client.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -11,28 +12,29 @@ use super::source::{ParseResult, Position};
 use crate::Value;
 use crate::origin::FileLines;
 
-/// So many names of fields are told apart.
+/// The number of distinct field names that are looked up.
 const NAMES_MAX: usize = 1 << 10;
 
-/// A way to write records.
+/// A reader of the records in one notation, such as JSON or CSV.
 pub(super) trait RecordReader {
-    /// The next record; none at the end. Adds new names of fields to `names`.
+    /// Reads the next record; `None` at the end. Adds new names of fields to `names`.
     fn next_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>>;
     /// Takes a row back, so that the next one needs no memory of its own.
     fn reuse(&mut self, _row: RawRow) {}
-    /// How something was taken, if that is to be told.
+    /// Returns a note on how the file was interpreted, if the user should know.
     fn note(&self) -> Option<String> {
         None
     }
-    /// Its [remarks](super::remarks) on the lines so far.
+    /// Returns the [remarks](super::remarks) on the lines so far.
     fn warnings(&self) -> Vec<String> {
         Vec::new()
     }
-    /// If it reads several files, the number and the path of the one with the last row.
+    /// For a reader of several files, returns the number and the path of the file with the last
+    /// row.
     fn current_file(&self) -> Option<(usize, &Path)> {
         None
     }
-    /// Where the lines of each of them begin.
+    /// Returns the line at which each file begins.
     fn file_lines(&self) -> FileLines {
         FileLines::default()
     }
@@ -69,20 +71,21 @@ pub(super) struct RawRow {
     pub(super) fields: Vec<RawField>,
 }
 
-/// Few fields have one, so it takes little room in each.
+/// The position of an invalid value, and what was expected there. Boxed, because few fields have
+/// one.
 pub(super) type Invalid = Box<(Position, String)>;
 
 pub(super) struct RawField {
-    /// The number of its name.
+    /// The number of the field's name.
     pub(super) name: usize,
     pub(super) place: Position,
     pub(super) value: Value,
-    /// What in it is no value, and what was expected there.
+    /// The first invalid part of the value, if any.
     pub(super) invalid: Option<Invalid>,
 }
 
 impl RawRow {
-    /// A row of valid values, which have no positions of their own.
+    /// Creates a row of valid values, which have no positions of their own.
     pub(super) fn new(
         place: Position,
         values: impl IntoIterator<Item = (impl AsRef<[u8]>, Value)>,
@@ -98,7 +101,7 @@ impl RawRow {
         RawRow { place, fields }
     }
 
-    /// The row as an object.
+    /// Converts the row into an object.
     pub(super) fn into_value(self, names: &[String]) -> Value {
         let entry = |it: RawField| (names[it.name].clone(), it.value);
         Value::Map(self.fields.into_iter().map(entry).collect())
@@ -109,7 +112,7 @@ pub(super) struct RowReader<N> {
     pub(super) notation: N,
     /// The names of all fields so far, as they are written.
     pub(super) names: Vec<String>,
-    /// Records that stood in one that was read.
+    /// The nested records of an earlier row that are still to be returned.
     inner: VecDeque<RawRow>,
 }
 
@@ -122,13 +125,13 @@ impl<N: RecordReader> RowReader<N> {
         }
     }
 
-    /// The next row; none at the end.
+    /// Reads the next row; `None` at the end.
     pub(super) fn next(&mut self) -> ParseResult<Option<RawRow>> {
         while self.inner.is_empty() {
             let Some(mut row) = self.notation.next_row(&mut self.names)? else {
                 break;
             };
-            // The keys that a suite adds to an operation hold no further operations.
+            // The keys that a Jepsen suite adds to an operation hold no further operations.
             if !row.fields.iter().any(may_hold_records)
                 || jepsen::type_of(&row, &self.names).is_some()
             {
@@ -148,7 +151,8 @@ impl<N: RecordReader> RowReader<N> {
         Field::named(&self.names[field.name])
     }
 
-    /// A logger may keep the whole operation in one field, such as `fields`.
+    /// Moves a nested operation's fields into the row. A logger may keep the whole operation in one
+    /// field, such as `fields`.
     fn unpack_operation(&mut self, row: &mut RawRow) {
         let is_whole = |it: &RawField| {
             it.value.as_map().is_some_and(|inner| {
@@ -165,7 +169,7 @@ impl<N: RecordReader> RowReader<N> {
         }
     }
 
-    /// Makes rows of the records that stood in `outer`, which may name their client.
+    /// Queues a row for each record that was nested in `outer`, which may name their client.
     fn split(&mut self, records: Value, outer: RawRow) {
         let is_client = |it: &RawField| matches!(self.role(it), Some(Client | Id));
         let client = outer.fields.into_iter().find(is_client).map(|it| it.value);
@@ -180,13 +184,13 @@ impl<N: RecordReader> RowReader<N> {
     }
 }
 
-/// The number of a name, which is often the one at `probable`.
+/// Returns the number of a name, and adds the name if it is new. It is often the one at `probable`.
 pub(super) fn intern_name(names: &mut Vec<String>, name: &[u8], probable: usize) -> usize {
     if names.get(probable).map(String::as_bytes) == Some(name) {
         return probable;
     }
     let name = String::from_utf8_lossy(name);
-    // More are none that anybody knows.
+    // Limit the search. Names beyond the limit are unlikely to be known fields.
     let known = names.iter().take(NAMES_MAX).position(|it| *it == name);
     known.unwrap_or_else(|| {
         names.push(name.into_owned());
@@ -198,17 +202,17 @@ fn may_hold_records(field: &RawField) -> bool {
     field.value.as_map().is_some() || matches!(field.value.as_list(), Some([Value::Map(_), ..]))
 }
 
-/// Whether a list holds records: the steps of a transaction have no times.
+/// Returns true if a list holds records with times. The steps of a transaction have none.
 pub(super) fn are_records(list: &Value) -> bool {
     let is_record =
         |one: &Value| matches!(one, Value::Map(it) if has_role(it, &[Start, End, Time]));
     matches!(list, Value::List(all) if !all.is_empty() && all.iter().all(is_record))
 }
 
-/// Two lines that have lost the text between them look like one record. Loggers only repeat their own
-/// fields, such as the time.
+/// Refuses a row that repeats a field of its operation. Two lines that have lost the text between
+/// them look like such a row. Loggers only repeat their own fields, such as the time.
 pub(super) fn refuse_repeated_field(row: &RawRow, names: &[String]) -> ParseResult<()> {
-    // The fields of an operation are among the first names of a file.
+    // The fields of an operation are among the first names of a file, so 64 bits are enough.
     let mut seen = 0_u64;
     for field in row.fields.iter().filter(|it| it.name < u64::BITS as usize) {
         let is_repeat = seen & (1 << field.name) != 0;

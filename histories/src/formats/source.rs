@@ -11,7 +11,7 @@ pub(super) const TEXT_MAX: usize = 1 << 24;
 pub(super) const TOKEN_MAX: usize = 1 << 10;
 const BUFFER: usize = 1 << 16;
 
-/// Lines and columns count from 1, and columns count bytes.
+/// A position in a file. Lines and columns count from 1, and columns count bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Position {
     pub line: usize,
@@ -24,7 +24,7 @@ impl Position {
         Position { line, column: 1 }
     }
 
-    /// The error for something else at this position.
+    /// Returns the error that `expected` was not found at this position.
     pub(super) fn expected(self, expected: impl Into<String>) -> ParseError {
         ParseError::At(self, expected.into())
     }
@@ -33,9 +33,9 @@ impl Position {
 #[derive(Debug)]
 pub(super) enum ParseError {
     Io(io::Error),
-    /// What was expected at this place.
+    /// A syntax error: its place, and what was expected there.
     At(Position, String),
-    /// The same, in a last line that its writer has not finished.
+    /// A syntax error in a last line that its writer has not finished.
     Unfinished(Truncated, String),
     /// A place with several possible meanings, and the answers that choose one.
     Ambiguous(Position, String, Vec<Answer>),
@@ -64,18 +64,20 @@ pub(super) struct ByteReader<R> {
     buffer: Box<[u8]>,
     at: usize,
     end: usize,
-    /// How many bytes came before the buffer.
+    /// The number of bytes before the buffer.
     before: usize,
     line: usize,
     line_begins: usize,
     /// The length of the line before the current one.
     previous_length: usize,
-    /// Where the current record begins, and whether it is the first to begin on its line.
+    /// The start of the current record. `is_first_on_line` is true if no earlier record began on
+    /// that line.
     record: Position,
     is_first_on_line: bool,
 }
 
 impl ByteReader<io::Empty> {
+    /// Creates a reader of a part of one line, which begins at `place`.
     pub(super) fn of_line(part: &[u8], place: Position) -> Self {
         ByteReader {
             reader: io::empty(),
@@ -172,11 +174,12 @@ impl<R: Read> ByteReader<R> {
         self.at += count;
     }
 
-    /// Reads a number that has only a few digits and no leading zero, as most have. `is_part` accepts
-    /// the bytes that would make it another kind.
+    /// Reads a number that has only a few digits and no leading zero, as most have. Returns `None`
+    /// and consumes nothing for any other. `is_part` accepts the bytes that would continue the
+    /// token.
     #[inline(always)]
     pub(super) fn read_digits(&mut self, is_part: impl Fn(u8) -> bool) -> Option<i64> {
-        /// This many always fit.
+        /// The number of digits that always fit an `i64`.
         const DIGITS_MAX: usize = 18;
 
         let rest = self.buffered();
@@ -207,7 +210,8 @@ impl<R: Read> ByteReader<R> {
         is_next
     }
 
-    /// `wanted` must refuse newlines, because they are not counted here.
+    /// Appends bytes to `into` while `wanted` accepts them, up to `max` bytes. `wanted` must refuse
+    /// newlines, because they are not counted here.
     #[inline]
     pub(super) fn take_while(
         &mut self,
@@ -257,8 +261,9 @@ impl<R: Read> ByteReader<R> {
         self.record = self.place();
     }
 
-    /// Makes an error name the line of its record. A torn line shows only in later ones, which are
-    /// read as its rest. Only a record that `stands_alone`, outside any list, can be a last line.
+    /// Makes an error name the line of its record. A torn line causes its error only in later
+    /// lines, which are read as its rest. Only a record that `stands_alone`, outside any list, can
+    /// be an unfinished last line.
     #[cold]
     pub(super) fn blame_record(&mut self, error: ParseError, stands_alone: bool) -> ParseError {
         let ParseError::At(place, expected) = error else {
@@ -266,6 +271,7 @@ impl<R: Read> ByteReader<R> {
         };
         let (line, now) = (self.record.line, self.place());
 
+        // If the file ends within the record's line, its writer was probably killed.
         if stands_alone && self.is_first_on_line && matches!(self.peek(), Ok(None)) {
             if now.line == line {
                 let bytes = now.column - 1;
@@ -287,6 +293,8 @@ impl<R: Read> ByteReader<R> {
         ))
     }
 
+    /// Moves the unread bytes to the front of the buffer, and reads more. Returns false at the end
+    /// of the file.
     #[cold]
     fn fill(&mut self) -> ParseResult<bool> {
         self.buffer.copy_within(self.at..self.end, 0);
@@ -313,7 +321,8 @@ impl<R: Read> ByteReader<R> {
         }
     }
 
-    /// Reads what follows a backslash; `slash` is `/ ` where that can be escaped too.
+    /// Reads the escape after a backslash. `slash` is `/ ` if a slash can be escaped too, and
+    /// otherwise empty.
     pub(super) fn read_escape(&mut self, slash: &str) -> ParseResult<char> {
         let place = self.place();
         Ok(match self.next()? {

@@ -21,8 +21,8 @@ impl PackedHistory {
     ///
     /// # Errors
     ///
-    /// If the file cannot be read, a limit is reached, or a line after the first few thousand is no
-    /// event. Earlier ones are left to the usual reader, which has more advice.
+    /// If the file cannot be read, a limit is reached, or a line after the first few thousand is
+    /// not an event. Errors in earlier lines are left to the usual reader, which gives more advice.
     pub fn read(
         path: &Path,
         reading: &ReadOptions,
@@ -49,7 +49,7 @@ impl PackedHistory {
         match log.pack(reading, &is_wanted) {
             Ok(packed) => Ok(packed),
             Err(ReadError::Failed(error)) => Err(error),
-            // The usual reader asks the same.
+            // The usual reader will ask the same question.
             Err(ReadError::Unclear(..)) => Ok(None),
         }
     }
@@ -86,7 +86,7 @@ impl Stream<'_> {
         })
     }
 
-    /// `next` returns each event with its line.
+    /// Packs the events of a file with a header. `next` returns each event with its line.
     fn pack_events(
         &self,
         header: Header,

@@ -13,47 +13,50 @@ use super::times::{self, RawTime, UNIT};
 use crate::Value;
 use crate::objects::is_query;
 
-/// The first call of one of Jepsen's runs follows at most a few faults.
+/// The highest index of the first call in a whole Jepsen run. At most a few faults come before it.
 const FIRST_INDEX_MAX: u64 = 16;
 
 const WRITTEN_MAX: usize = 1_000;
 
-/// Who wrote a file, about what, and when.
+/// A summary of a file: its clients, its keys and its times.
 #[derive(Clone, Debug)]
 pub struct Survey {
-    /// It is empty if no record names its client.
+    /// The names of the clients; empty if no record names its client.
     clients: BTreeSet<String>,
     keys: BTreeSet<Option<Value>>,
-    /// The first values that it writes, with their keys.
+    /// The first written values, with their keys.
     written: BTreeSet<(Option<Value>, Value)>,
     times: RangeInclusive<RawTime>,
-    /// Whether it is of all records. Otherwise the file may have further keys, and later times.
+    /// True if the survey covers all records. Otherwise the file may have further keys, and later
+    /// times.
     is_whole: bool,
-    /// Whether its times are dates, and do not count from the start of a test.
+    /// True if the times are dates, and do not count from the start of a test.
     has_dates: bool,
     mean_time: RawTime,
-    /// Whether it looks like a whole run of Jepsen.
+    /// True if the file looks like a whole run of Jepsen.
     is_run: bool,
 }
 
-/// How likely two files are parts of one history.
+/// The likelihood that two files are parts of one history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kinship {
-    /// Nothing suggests that.
+    /// Nothing suggests that the files belong together.
     Apart,
-    /// One goes on with the same keys after the other.
+    /// One file continues with the same keys after the other.
     InTurn,
-    /// They have the same keys at the same time, but may be two tests.
+    /// The files have the same keys at the same time, but may be two tests.
     Unclear,
     /// Different clients used the same keys at the same time.
     Together,
-    /// They look like two tests of one kind. Only a violation that they lack together suggests otherwise.
+    /// The files look like two tests of one kind. Only a violation that disappears when they are
+    /// joined suggests otherwise.
     Alike,
 }
 
 impl Ord for Kinship {
-    /// From the least likely. That is not the order of the variants, whose numbers have been released.
+    /// Orders from the least likely. That is not the order of the variants, whose numbers have been
+    /// released.
     fn cmp(&self, other: &Self) -> Ordering {
         let rank = |kinship: &Kinship| match kinship {
             Kinship::Apart => 0,
@@ -73,7 +76,7 @@ impl PartialOrd for Kinship {
 }
 
 impl Survey {
-    /// `None` if no record has a time.
+    /// Surveys at most `records_max` records. Returns `None` if no record has a time.
     pub(super) fn of(
         notation: impl RecordReader,
         words: Vocabulary,
@@ -91,7 +94,7 @@ impl Survey {
                 break;
             }
 
-            // One record stays, because only a file with records may end in a cut line.
+            // Keep one record, because only a file with records may end in a cut line.
             let earlier = parsed.records.len().saturating_sub(1);
             parsed.records.drain(..earlier);
             if let Some(record) = parsed.records.last().filter(|it| !it.is_nemesis()) {
@@ -126,22 +129,24 @@ impl Survey {
         }))
     }
 
-    /// Whether only the rest of its file can tell if that lasts until the other begins.
+    /// Returns true if only the unread rest of this file can tell whether it lasts until the other
+    /// begins.
     pub fn may_last_until(&self, other: &Survey) -> bool {
         !self.is_whole && self.times.end() < other.times.start()
     }
 
-    /// Its earliest time, and then its latest. Only those of files with one clock can be compared.
+    /// Returns a sort key: the earliest time, and then the latest. Only files with one clock can be
+    /// compared.
     pub fn beginning(&self) -> impl Ord + use<> {
         (*self.times.start(), *self.times.end())
     }
 
-    /// Whether a client of this name writes both files.
+    /// Returns true if some client's name occurs in both files.
     pub fn shares_client(&self, other: &Survey) -> bool {
         !self.clients.is_disjoint(&other.clients)
     }
 
-    /// What these two surveys suggest.
+    /// Estimates whether the two files are parts of one history.
     pub fn kinship(&self, other: &Survey) -> Kinship {
         if self.is_whole && other.is_whole && self.keys.is_disjoint(&other.keys) {
             return Kinship::Apart;
@@ -166,14 +171,16 @@ impl Survey {
         }
     }
 
-    /// Whether only its last calls overlap the first ones of the other, as when a log is rotated.
+    /// Returns true if only this file's last calls overlap the first ones of the other, as when a
+    /// log is rotated.
     fn precedes(&self, other: &Survey) -> bool {
         self.is_whole
             && self.mean_time < *other.times.start()
             && *self.times.end() < other.mean_time
     }
 
-    /// Tests that count from their start always overlap, and they number their clients and values alike.
+    /// Returns true if the files look like two runs of one test. Tests that count time from their
+    /// start always overlap, and they number their clients and values alike.
     fn repeats(&self, other: &Survey) -> bool {
         let [starts, ends] = [RangeInclusive::start, RangeInclusive::end]
             .map(|bound| [*bound(&self.times), *bound(&other.times)]);

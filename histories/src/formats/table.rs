@@ -41,6 +41,7 @@ pub(super) struct TableReader<'a> {
     keeps_numbers: bool,
 }
 
+/// Reads a line into `line`. Returns false at the end of the file, or if the line is too long.
 fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> ParseResult<bool> {
     loop {
         let Some(&byte) = source.fill_buf()?.first() else {
@@ -54,6 +55,7 @@ fn take_line(source: &mut impl BufRead, line: &mut Vec<u8>) -> ParseResult<bool>
     }
 }
 
+/// Returns the separator that splits a line into at least three known names of fields.
 pub(super) fn find_separator(line: &str) -> Option<u8> {
     separator_of(line, |name| Field::named(name).is_some())
 }
@@ -69,6 +71,7 @@ fn separator_of(line: &str, is_name: impl Fn(&str) -> bool) -> Option<u8> {
     (names(&best) >= 3).then_some(best)
 }
 
+/// Returns the separator of a line whose cells all look like names, known or not.
 fn separator_of_any(line: &str) -> Option<u8> {
     let is_name = |cell: &str| cell.starts_with(char::is_alphabetic) && cell.len() < 40;
     let has_only_names = |by: &u8| split_names(line, *by).all(|it| it.is_empty() || is_name(it));
@@ -76,7 +79,8 @@ fn separator_of_any(line: &str) -> Option<u8> {
 }
 
 impl<'a> TableReader<'a> {
-    /// Takes the first line with three known names, or else the first that looks like names.
+    /// Finds the line of names: the first line with three known names, or else the first that looks
+    /// like names.
     pub(super) fn new(source: impl Read + 'a, words: &Vocabulary) -> ParseResult<Self> {
         let mut source = BufReader::new(LineEnds::new(Box::new(source)));
         let mut lines: Vec<String> = Vec::new();
@@ -122,6 +126,7 @@ impl<'a> TableReader<'a> {
             }
         }
 
+        // The search may have read past the names, so give those lines back to the CSV reader.
         let below: String = lines[at + 1..].iter().flat_map(|it| [it, "\n"]).collect();
         Ok(TableReader {
             reader: builder.from_reader(Cursor::new(below).chain(source)),
@@ -137,7 +142,7 @@ impl<'a> TableReader<'a> {
         })
     }
 
-    /// Whether the row is blank, a comment, a code fence, a rule, the count of rows that
+    /// Returns true if the row is blank, a comment, a code fence, a rule, the count of rows that
     /// databases print, or the names of another table that was appended.
     fn is_decoration(&self) -> bool {
         let (first, count) = (self.row.get(0).unwrap_or_default(), self.row.len());
@@ -151,14 +156,15 @@ impl<'a> TableReader<'a> {
             || count == self.names.len() && self.row.iter().zip(&self.names).all(|(cell, name)| cell.trim().eq_ignore_ascii_case(name))
     }
 
-    /// Whether the row is a single text, and too long for the beginning of a torn row.
+    /// Returns true if the row is a single text, and too long for the beginning of a torn row.
     fn is_message(&self) -> bool {
         self.row.len() == 1
             && self.row[0].len() > self.first_cell_max
             && !self.row[0].contains('\0')
     }
 
-    /// Whether the row ends with an end that cannot follow its start.
+    /// Returns true if the row's last cell is an end time that is shorter and earlier than its
+    /// start, as if cut off.
     fn has_cut_end(&self) -> bool {
         let cell = |role| self.row.get(self.roles.iter().position(|it| *it == role)?);
         let (Some(start), Some(end)) = (cell(Field::Start), cell(Field::End)) else {
@@ -177,7 +183,8 @@ impl<'a> TableReader<'a> {
             return Ok(None);
         }
 
-        // The position of a row itself is that of the blank lines before it.
+        // The CSV reader places a row at the blank lines before it, so count back from the next
+        // line.
         let next_line = self.above + self.reader.position().line() as usize;
         let breaks = memchr::memchr_iter(b'\n', self.row.as_slice().as_bytes()).count();
         if breaks == 0 {
@@ -194,7 +201,8 @@ impl<'a> TableReader<'a> {
         Ok(Some(line))
     }
 
-    /// Whether a cell with line breaks is no text of several lines, but comes from a torn line.
+    /// Returns true if a cell with line breaks comes from a torn line, and is not a real text of
+    /// several lines.
     fn has_swallowed_rows(&self) -> bool {
         use Field::{Client, Key, Op, Type};
 
@@ -210,8 +218,9 @@ impl<'a> TableReader<'a> {
             })
     }
 
-    /// A row may leave out empty cells at its end, and a message there may have separators. Any other
-    /// row of the wrong length is torn, or has run into the next one.
+    /// Checks the number of cells. A row may leave out empty cells at its end, and a message there
+    /// may have separators. Any other row of the wrong length is torn, or has run into the next
+    /// one.
     fn check_length(&mut self, line: usize) -> ParseResult<()> {
         use Field::{Aside, Client, Duration, End, Op, Start, Status, Time, Type, Unknown};
 
@@ -282,7 +291,8 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
     Position::of_line(above + line).expected(format!("a row of a table ({error})"))
 }
 
-/// Whether a key looks like a number, but is not spelled like one. `007` and `7` are two keys.
+/// Returns true if a key is a number with a leading zero or plus. It stays a text, because `007`
+/// and `7` are two keys.
 fn is_padded_key(cell: &str, role: Option<&Field>) -> bool {
     let is_key = matches!(
         role,
@@ -296,7 +306,8 @@ fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Optio
     if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
         return (Value::Int(number), None);
     }
-    // Programs and spreadsheets write an exponent with a point or a sign, unlike hexadecimal digits.
+    // A cell such as `1e5` is hexadecimal digits: programs and spreadsheets write an exponent with
+    // a point or a sign.
     if !keeps_numbers
         && cell
             .bytes()
@@ -337,7 +348,7 @@ impl RecordReader for TableReader<'_> {
                 Some(line) => break line,
             }
         };
-        // A single one may belong to a value.
+        // A single zero byte may belong to a value.
         if self.row.as_slice().contains("\0\0") {
             return Err(self.torn(
                 line,

@@ -1,4 +1,5 @@
-//! When operations began and ended, as people write it.
+//! Parses the start and end times of operations in the many forms that people write, and gives them
+//! one unit.
 //!
 //! Times are held in billionths of the file's unit until all are known.
 
@@ -20,19 +21,19 @@ use super::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Value, datetime};
 
-/// A time in billionths of the unit of its file; after [`Clock::normalize`], that of an event.
+/// A time in billionths of the unit of its file; after [`Clock::normalize`], the time of an event.
 pub(super) type RawTime = i128;
 
-/// The digits after the point that count: those of nanoseconds.
+/// The number of digits after the point that count: enough for nanoseconds.
 const DECIMALS: u8 = 9;
 pub(super) const UNIT: RawTime = 1_000_000_000;
 const DAY: RawTime = 86_400 * UNIT;
 
-/// How many seconds the units have that names end with.
+/// The units that a field's name may end with, each in seconds.
 const SCALES: [(&str, f64); 4] = [("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9), ("s", 1.0)];
 
-/// What a name may be without its unit, and how many seconds that has: `durations` ends with `s`
-/// and with `ns`.
+/// Returns each way to split a unit off a name, as the stem and the unit in seconds. There may be
+/// several: `durations` ends with `s` and with `ns`.
 pub(super) fn without_unit(plain: &str) -> impl Iterator<Item = (&str, f64)> {
     synonyms::words_in("unit").filter_map(move |(unit, word)| {
         let (_, scale) = SCALES.iter().find(|(known, _)| *known == unit)?;
@@ -40,7 +41,7 @@ pub(super) fn without_unit(plain: &str) -> impl Iterator<Item = (&str, f64)> {
     })
 }
 
-/// How many seconds a number in a field of this name is a multiple of, if it says so.
+/// Returns the unit of a time field in seconds, if its name gives one.
 pub(super) fn unit_of_field(name: &str) -> Option<f64> {
     let plain = normalize(&name.replace(['µ', 'μ'], "u"));
     let meaning = |name| synonyms::meaning("field", name);
@@ -54,11 +55,13 @@ pub(super) fn is_time_field(name: &str) -> bool {
     matches!(Field::named(name), Some(Start | End | Time))
 }
 
+/// Parses a number, a date or a time of day, into billionths of its unit. The unit of a date is the
+/// second.
 pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
     match value {
         Value::Int(number) => Some(RawTime::from(*number) * UNIT),
         Value::Text(_) => {
-            // As PowerShell writes dates.
+            // PowerShell writes dates as `/Date(…)/`.
             let text = value.as_text()?.trim().trim_start_matches("/Date(");
             let text = text.trim_end_matches(")/");
             if let Ok(whole) = text.parse() {
@@ -69,10 +72,12 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
             }
             let (local, zone) = split_zone(text)?;
             let micros = datetime::parse_cell(local).or_else(|| datetime::parse_datetime(local))?;
+            // The parsers stop at microseconds, so add the nanoseconds.
             let nanos = RawTime::from(micros) * 1_000 + billionths(fraction_of(local)) % 1_000;
             Some(nanos - RawTime::from(zone_offset(zone).unwrap_or(0)) * UNIT)
         }
-        // MongoDB's dates and numbers, and what Rust and protocol buffers write.
+        // MongoDB's wrapped dates and numbers, or the seconds and nanoseconds of Rust and protocol
+        // buffers.
         Value::Map(fields) => {
             let inner = ["$date", "$numberLong", "$numberInt"];
             if let Some(inner) = inner.iter().find_map(|name| fields.get(*name)) {
@@ -89,8 +94,8 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
     }
 }
 
-/// A float has no room for the nanoseconds of today, so it is only for numbers with an exponent. A comma is
-/// what some spreadsheets write.
+/// Parses a number with a point or, as some spreadsheets write it, a comma. A float cannot hold
+/// today's time in nanoseconds, so only numbers with an exponent or a sign go through one.
 fn parse_decimal(text: &str) -> Option<RawTime> {
     if let Some((whole, fraction)) = text.split_once(['.', ','])
         && let Ok(whole) = whole.parse::<u64>()
@@ -131,7 +136,7 @@ fn decimals(value: &Value) -> u8 {
     digits.clamp(0, DECIMALS.into()) as u8
 }
 
-/// A time or a duration as it is written, or a date in seconds since 1970.
+/// Returns a time or a duration in its written unit, or a date in seconds since 1970.
 pub(super) fn parse_number(value: &Value) -> Option<f64> {
     parse_time(value).map(|time| time as f64 / UNIT as f64)
 }
@@ -159,20 +164,22 @@ fn zone_offset(zone: &str) -> Option<i64> {
     offset.or_else(by_name).map(datetime::utc_offset)
 }
 
-/// Whether a number beside a time of today is one as well, and not before it.
+/// Returns true if `begin` is large enough for a time since 1970, and `number` is a time that is
+/// not before it.
 pub(super) fn is_timestamp(begin: Option<RawTime>, number: &Value) -> bool {
     begin >= Some(100_000_000 * UNIT) && parse_time(number) >= begin
 }
 
-/// Whether an end is what a variable holds before it is set, or what stands for never: a time up to the zero
-/// of its clock that lies before its start, or the largest integer.
+/// Returns true if an end was never set, or means never: a time at or before the zero of its clock
+/// that lies before its start, or the largest integer.
 pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
-    // Parsing every date twice would be slow.
+    // Filter cheaply first, because parsing every date twice would be slow.
     let is_candidate = match end {
         Value::Int(number) => *number <= 0 || *number == i64::MAX,
-        // Go and .NET count from there.
+        // The zero time of Go and .NET.
         Value::Text(text) if text.starts_with("0001-01-01") => return true,
         Value::Text(text) if text.contains(':') => text.starts_with("1970-"),
+        // `i64::MAX` begins with 9, and `u64::MAX` with 1844.
         Value::Text(text) => text.starts_with(['0', '-', '9']) || text.starts_with("1844"),
         _ => true,
     };
@@ -180,12 +187,12 @@ pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
         return false;
     };
 
-    // Programs that hold numbers as floats round it.
+    // Compare as floats, because some programs round the largest integer.
     let is_largest = [i64::MAX as f64, u64::MAX as f64].contains(&((time / UNIT) as f64));
     is_largest || time <= 0 && parse_time(start) > Some(time)
 }
 
-/// What the times of a file have in common. Only their order decides a verdict.
+/// The properties that the times of a file share. Only the order of times decides a verdict.
 #[derive(Debug, Default)]
 pub(super) struct Clock {
     has_fractions: bool,
@@ -196,14 +203,15 @@ pub(super) struct Clock {
     pub(super) lacks_dates: bool,
     pub(super) resolution: Resolution,
     pub(super) steps: steps::ClockSteps,
-    /// Those of the latest call with a duration.
+    /// The time fields of the latest call with a duration.
     pub(super) latest_fields: Option<Arc<TimeFields>>,
-    /// How the units were found out.
+    /// A note on how the units were inferred.
     note_on_units: Option<String>,
 }
 
 impl Clock {
-    /// Whether [`Clock::normalize`] takes the times for seconds, and converts them to nanoseconds.
+    /// Returns true if [`Clock::normalize`] takes the times for seconds, and converts them to
+    /// nanoseconds.
     pub(super) fn has_fractions(&self) -> bool {
         self.has_fractions
     }
@@ -219,6 +227,7 @@ impl Clock {
             return Ok(Some(time));
         };
         let first = self.first_zone.get_or_insert_with(|| zone.to_owned());
+        // Times in different zones can be compared only if both offsets are known.
         if first != zone && zone_offset(first).and(zone_offset(zone)).is_none() {
             let earlier = match first.is_empty() {
                 true => "without a zone".to_owned(),
@@ -243,6 +252,7 @@ impl Clock {
         let Some((pause, first)) = times.windows(2).map(|it| (it[1] - it[0], it[1])).max() else {
             return Ok(None);
         };
+        // `night` is the pause around midnight. If it is long enough, the log lies within one day.
         let night = DAY - (times[times.len() - 1] - times[0]);
         if night >= pause.clamp(DAY / 24, DAY / 4) || night < -DAY {
             return Ok(None);
@@ -258,7 +268,7 @@ impl Clock {
         Ok(Some(note.to_owned()))
     }
 
-    /// Refuses unclear dates if there are several days.
+    /// Refuses a log that spans several days if day and month can be confused in one of its dates.
     fn check_date(&mut self, time: &str, place: Position) -> ParseResult<()> {
         let date = time.split_whitespace().next().unwrap_or_default();
         let mut parts = date.split('/').map(|part| part.parse().unwrap_or(99_u32));
@@ -282,6 +292,7 @@ impl Clock {
     pub(super) fn normalize(&self, records: &mut [OpRecord]) -> (RawTime, RawTime) {
         let zero = all_times(records).fold(0, |least, it| RawTime::min(least, *it));
         let latest = all_times(records).fold(zero, |most, it| most.max(*it));
+        // Keep as many decimals as fit: `i64::MAX` is about 9.2e18.
         let divisor = match (latest - zero) / UNIT {
             0..9_200_000_000 if self.has_fractions => 1,
             0..9_200_000_000_000 if self.has_fractions => 1_000,
@@ -295,14 +306,14 @@ impl Clock {
     }
 }
 
-/// Gives the times of all records one unit, and refuses those that cannot be meant. Returns notes.
+/// Gives the times of all records one unit, and refuses impossible ones. Returns notes.
 pub(super) fn settle(
     records: &mut [OpRecord],
     are_whole: bool,
     parsed: &mut RecordSet,
 ) -> ParseResult<Vec<String>> {
     let midnight = match parsed.clock.pass_midnight(records) {
-        // Events also have the order of their lines.
+        // Separate events also have the order of their lines, so this is no error for them.
         Err(_) if !are_whole => None,
         note => note?,
     };

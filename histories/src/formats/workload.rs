@@ -23,24 +23,24 @@ use crate::objects::{self, canonical_name};
 use crate::synonyms::normalize;
 use crate::{Answer, Event, Header, History, Kind, Process, Value};
 
-/// What values look like, of all operations of clients together.
+/// The shapes of the values of all clients' operations.
 #[derive(Default)]
 struct ValueShapes {
-    /// Some operation has a value, and each of those is a transaction.
+    /// True if some operation has a value, and each such value is a transaction.
     are_transactions: bool,
-    /// A completed read found several values.
+    /// True if a completed read found several values.
     reads_several: bool,
-    /// Something that only changes the object has several values.
+    /// True if an operation other than a read or a cas has several values.
     writes_several: bool,
     has_maps: bool,
     appends: bool,
-    /// Messages are sent and polled with their offsets.
+    /// True if messages are sent and polled with their offsets.
     has_offsets: bool,
 }
 
-/// Names the workload in the header, and says why; operations that have other
-/// names for the same get the usual ones. `named` is the kind of object that a field is
-/// called, such as `queue`.
+/// Guesses the workload, and records it in the header with the reason. Operations with synonyms get
+/// their standard names. `named` is the kind of object that a field's name reveals, such as
+/// `queue`.
 pub(super) fn guess(history: &mut History, named: Option<&str>) {
     if let Some((workload, because)) = jepsen::recognize(history) {
         history.header = Header::new(workload);
@@ -64,11 +64,11 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
         _ => None,
     };
     let named = named.filter(|it| functions.iter().all(|f| canonical_name(it, f).is_some()));
-    // A lock that gives out tokens is another one.
+    // A lock that gives out tokens is another kind of object.
     let has_tokens = || history.client_events().any(|it| it.value != Value::Null);
     let choice = find_choice(&functions, has_keys).filter(|_| named.is_none());
     if let Some(choice) = choice.filter(|it| it.workload != A_LOCK || !has_tokens()) {
-        // As Go's are called, which anybody may release.
+        // These are the names of Go's mutex, which any client may release.
         let (workload, because) = match functions.iter().all(|f| matches!(*f, "Lock" | "Unlock")) {
             true => ("mutex", "its operations are Lock and Unlock"),
             false => (choice.workload, ""),
@@ -102,8 +102,8 @@ fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
     functions.iter().all(is_lock_call)
 }
 
-/// Prepares a history that was read from another tool's file for `rmw-register`, whose `add` answers
-/// the new value. In many files it only repeats its amount.
+/// Prepares a history that was read from another tool's file for `rmw-register`, whose `add`
+/// returns the new value. In many files it only repeats its amount.
 pub fn forget_repeated_amounts(history: &mut History) {
     if !history.repeats_amounts {
         return;
@@ -115,8 +115,8 @@ pub fn forget_repeated_amounts(history: &mut History) {
     }
 }
 
-/// Takes the values out of what reads return with the version beside them. A set cannot hold what
-/// nobody wrote, or the same twice.
+/// Reduces reads of `[value, version]` to the value. Such a pair cannot be a set if it has an
+/// element that no client wrote, or the same element twice.
 fn without_versions(history: &mut History) {
     let events = || history.client_events();
     let writes = events().filter(|it| it.kind == Kind::Invoke && it.f != "read");
@@ -204,7 +204,7 @@ impl ValueShapes {
     }
 }
 
-/// Whether messages of a log are sent or polled, each with its offset.
+/// Returns true if messages of a log are sent or polled, each with its offset.
 fn is_log(f: &str, all: &[Value]) -> bool {
     let is_one = |one: &Value| match one.as_list() {
         Some([Value::Text(f), ..]) => f == "send" || f == "poll",
@@ -218,8 +218,8 @@ fn is_append(micro: &Value) -> bool {
     matches!(micro, Value::List(parts) if parts.first() == Some(&Value::from("append")))
 }
 
-/// The workload that records such operations, and why it is taken for that. A name
-/// that nothing judges where they do not show it: the operations' own.
+/// Returns the workload that records such operations, and the reason. If none fits, returns the
+/// operations' own names, which no checker accepts.
 fn name_workload(history: &History, is_set: bool) -> (String, String) {
     let (functions, shapes) = (operation_names(history), ValueShapes::infer(history));
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
@@ -282,7 +282,7 @@ pub struct SpecChoice {
 }
 
 impl SpecChoice {
-    /// The answers to its question.
+    /// Returns the possible answers to the question.
     pub fn answers(&self) -> Vec<Answer> {
         let specs = self.specs.iter();
         let specs = specs.map(|it| Answer::from(crate::Choice::Spec((*it).to_owned())));
@@ -296,7 +296,7 @@ impl SpecChoice {
     }
 }
 
-/// Every such choice.
+/// All cases in which the user has to choose the object.
 pub const CHOICES: [SpecChoice; 5] = [
     SpecChoice {
         workload: SEVERAL,
@@ -330,7 +330,7 @@ pub const CHOICES: [SpecChoice; 5] = [
     },
 ];
 
-/// The choice that operations of these names leave.
+/// Returns the choice that operations of these names leave to the user, if any.
 fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static SpecChoice> {
     let names: BTreeSet<String> = functions.iter().map(|f| normalize(f)).collect();
     let are = |both: [&str; 2]| {
@@ -347,8 +347,8 @@ fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Sp
     CHOICES.get(place)
 }
 
-/// The first object that has all operations in other letters or with other words, unless one has them
-/// as they are.
+/// Returns the first object that has all operations under synonyms or in another case. Returns
+/// `None` if an object has them exactly as they are.
 fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     let functions = operation_names(history);
     // Without offsets, messages are those of a queue.
@@ -357,20 +357,19 @@ fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     if all().any(|object| functions.iter().all(|f| object.contains(f))) {
         return None;
     }
-    // Those that differ in their letters alone are the same to everybody.
+    // Prefer an object whose names differ only in case.
     let small: BTreeSet<String> = functions.iter().map(|f| f.to_ascii_lowercase()).collect();
     let is_small = |object: &&[&str]| small.iter().all(|f| object.contains(&f.as_str()));
     let has_names = |object: &&[&'static str]| {
         let mut names = functions.iter().map(|f| canonical_name(object, f));
-        // What a counter has as well shows no register that is changed in one step.
+        // Choose `RMW_REGISTER` only for an operation that a counter lacks.
         let is_more = |f| *object != objects::RMW_REGISTER || !objects::COUNTER.contains(&f);
         names.clone().flatten().any(is_more) && names.all(|f| f.is_some())
     };
     all().find(is_small).or_else(|| all().find(has_names))
 }
 
-/// Knossos's names of micro-operations become Elle's, and a read that does not say
-/// what it found has found nothing yet.
+/// Renames Knossos's micro-operations to Elle's, and gives a read without a result the result nil.
 fn name_as_elle(event: &mut Event) {
     "txn".clone_into(&mut event.f);
     let Value::List(micros) = &mut event.value else {

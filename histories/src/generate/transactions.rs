@@ -45,7 +45,7 @@ pub enum Isolation {
     /// Each transaction reads a snapshot and commits later, unless another one has written the same
     /// keys in between.
     Snapshot,
-    /// The same, but it always commits, so updates are lost.
+    /// Like `Snapshot`, but each transaction always commits, so updates are lost.
     SnapshotUnchecked,
     /// Each micro-operation takes effect on its own, even in transactions that fail.
     None,
@@ -89,6 +89,7 @@ pub fn history(shape: &Shape, script: &[u32]) -> History {
     History::new(Header::new(workload), cluster.log.events)
 }
 
+/// Simulates clients on a store at one isolation level, one move at a time.
 struct TxnSim<'a> {
     shape: &'a Shape,
     store: VersionStore,
@@ -107,14 +108,14 @@ struct GeneratedTxn {
     micros: Vec<GeneratedMicro>,
     done: usize,
     began: u64,
-    /// `Ok` or `Fail`, once the store has finished with it.
+    /// `Ok` or `Fail`, once the store has finished with the transaction.
     outcome: Option<Kind>,
 }
 
 #[derive(Clone)]
 struct GeneratedMicro {
     key: i64,
-    /// `None` for a read.
+    /// The value to write; `None` for a read.
     write: Option<i64>,
     seen: Value,
 }
@@ -151,6 +152,8 @@ impl TxnSim<'_> {
         let Some(mut call) = self.clients[at].take() else {
             return self.begin(at, choice);
         };
+        // End with `info`, or report the outcome (an unfinished transaction sometimes aborts), or
+        // go on.
         if is_lost(self.shape.info_one_in, choice) {
             self.record(at, Kind::Info, &call);
             self.late.push(call);
@@ -180,7 +183,7 @@ impl TxnSim<'_> {
 
     fn draw_txn(&mut self, choice: u32) -> GeneratedTxn {
         let length = 1 + choice % self.shape.length_max.max(1);
-        // Each micro-operation uses a few bits of the choice.
+        // The choice seeds a linear congruential generator, which draws each micro-operation.
         let mut rest = u64::from(choice / self.shape.length_max.max(1));
         let micros = (0..length).map(|_| {
             rest = rest.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -207,6 +210,7 @@ impl TxnSim<'_> {
         self.value_last
     }
 
+    /// Runs the next step of a transaction at the store.
     fn advance(&mut self, call: &mut GeneratedTxn) {
         let began = call.began;
         let is_stale =

@@ -1,4 +1,5 @@
-//! One small value for each record of a file. A file has millions, and a report looks at a few.
+//! Compact columns with one small value for each record of a file. A file has millions of records,
+//! and a report looks at a few.
 
 use std::io::Write;
 
@@ -11,6 +12,7 @@ pub(crate) struct NumberColumn {
     rows: u32,
 }
 
+/// Consecutive rows whose numbers grow by a constant step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Run {
     first_row: u32,
@@ -26,12 +28,13 @@ impl Run {
 }
 
 impl NumberColumn {
-    /// Returns the row of the number.
+    /// Appends a number, and returns its row.
     pub(crate) fn push(&mut self, number: u64) -> u32 {
         let row = self.rows;
         self.rows += 1;
 
         if let Some(run) = self.runs.last_mut() {
+            // The second number of a run sets its step.
             if row == run.first_row + 1 {
                 run.step = number.wrapping_sub(run.first) as u32;
             }
@@ -47,7 +50,7 @@ impl NumberColumn {
         row
     }
 
-    /// 0 if there is no such row.
+    /// Returns the number in a row; 0 if there is no such row.
     pub(crate) fn get(&self, row: u32) -> u64 {
         if row >= self.rows {
             return 0;
@@ -56,7 +59,8 @@ impl NumberColumn {
     }
 }
 
-/// A whole text begins each block, so finding one decodes at most this many.
+/// The number of rows in a block. Each block begins with a whole text, so a look-up decodes at most
+/// this many.
 const BLOCK_ROWS: u32 = 64;
 
 /// Texts that mostly begin like the one before, such as times. Each is kept as its length, the length of
@@ -71,7 +75,7 @@ pub(crate) struct TextColumn {
 }
 
 impl TextColumn {
-    /// Rows are set in ascending order.
+    /// Sets the text of a row. Rows must be set in ascending order.
     pub(crate) fn set(&mut self, row: u32, value: &Value) {
         while self.rows < row {
             self.begin_row(0);
@@ -83,6 +87,7 @@ impl TextColumn {
             None => serde_json::to_writer(&mut self.current, value).map_err(Into::into),
         }
         .expect("memory takes any value");
+        // The length must fit one byte.
         self.current.truncate(u8::MAX.into());
         self.begin_row(self.current.len() as u8);
         if self.current.is_empty() {

@@ -1,8 +1,9 @@
-//! The lines of several files that were read as one, and so are numbered through.
+//! Maps line numbers back to their files, when several files were read as one with continuous
+//! numbering.
 
 use std::path::{Path, PathBuf};
 
-/// Each file with the number of lines before it. It is empty if there is only one.
+/// Each file with the number of lines before it. Empty if there is only one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct FileLines(Vec<(PathBuf, usize)>);
 
@@ -20,7 +21,7 @@ impl FileLines {
         }
     }
 
-    /// `line 5`, or `client-2.csv:5`.
+    /// Formats a line: `line 5`, or `client-2.csv:5`.
     pub(crate) fn describe(&self, line: usize) -> String {
         match self.locate(line) {
             (Some(path), line) => format!("{}:{line}", path.display()),

@@ -9,8 +9,8 @@ use crate::operation::Pairing;
 use crate::origin::{Source, SourceList};
 use crate::{Event, History, Kind, Pair, Process, Value};
 
-/// Its methods return `None` if the history cannot be packed, which includes all whose events do not
-/// pair up.
+/// Builds a packed history. Its methods return `None` if the history cannot be packed, as when its
+/// events do not pair up.
 pub(crate) struct Packer {
     pub(crate) outline: History,
     lists: PackedLists,
@@ -47,8 +47,8 @@ impl EventParts<'_> {
     }
 }
 
-/// The forms in which numbers occur. Whoever reads a history with both is warned, and that takes all
-/// of its values.
+/// The forms in which numbers occur: as numbers, or as texts. A history with both gets a warning
+/// that needs all its values, so it is not packed.
 #[derive(Default)]
 struct NumberForms {
     has_number: bool,
@@ -95,6 +95,7 @@ impl Packer {
         if place == 0 {
             self.lists.first_index = event.index;
         }
+        // Packed events store no index, so the indices must be consecutive.
         if event.index.checked_sub(self.lists.first_index) != Some(place) {
             return None;
         }
@@ -153,11 +154,12 @@ impl Packer {
             .ok()?;
 
         let invocation = events[invoked as usize];
+        // Key 0 means none: a completion need not repeat the key.
         let is_same_key = invocation.key == event.key || invocation.key == 0 || event.key == 0;
         (invocation.function == event.function && is_same_key).then_some(())
     }
 
-    /// Puts an event of the nemesis into the outline. The result only keeps its place.
+    /// Puts an event of the nemesis into the outline, and returns a placeholder for its position.
     pub(crate) fn pack_fault(&mut self, event: Event, source: Source) -> PackedEvent {
         let placeholder = PackedEvent {
             time: event.time,
@@ -317,7 +319,8 @@ fn two_small_ints(value: &Value) -> Option<[u32; 2]> {
     Some([half(one)?, half(other)?])
 }
 
-/// The position of an item in a short list, which gets it if it is new. `None` if the list is full.
+/// Returns the position of an item in a short list, and adds the item if it is new. Returns `None`
+/// if the list is full.
 fn place_among<T>(
     list: &mut Vec<T>,
     is_it: impl Fn(&T) -> bool,

@@ -1,4 +1,5 @@
-//! Values as numbers: a whole number represents itself, and any other value its position in a list.
+//! Represents values as 64-bit *atoms*. A whole number is stored directly, with the lowest bit set.
+//! Any other value is stored as its position in a table.
 
 use rustc_hash::FxHashMap;
 
@@ -12,14 +13,14 @@ impl Atom {
     /// Nil.
     pub const NIL: Atom = Atom(0);
 
-    /// `None` for a number that is too large, which needs a position in [`AtomTable`].
+    /// Returns `None` for a number that is too large, which needs a position in [`AtomTable`].
     #[inline]
     pub(crate) fn of_int(number: i64) -> Option<Atom> {
         let shifted = number << 1;
         (shifted >> 1 == number).then_some(Atom(shifted as u64 | 1))
     }
 
-    /// The whole number that it represents, if it is one and not too large.
+    /// Returns the whole number that the atom represents, if it is one and not too large.
     #[inline]
     pub fn number(self) -> Option<i64> {
         (self.0 & 1 == 1).then_some(self.0 as i64 >> 1)

@@ -15,11 +15,12 @@ pub(super) struct TxnBuilder {
     keys: FxHashMap<Atom, u32>,
     processes: FxHashMap<u64, u32>,
     is_empty_at_first: bool,
-    /// Whether each transaction completed before later ones began.
+    /// True if the order of events is real time, so that a completion precedes later invocations.
     is_in_time: bool,
 }
 
-/// A list while it is read.
+/// A list whose elements are being added. `other` is set once it differs from the key's longest
+/// list.
 #[derive(Default)]
 pub(super) struct ListRead {
     length: usize,
@@ -82,6 +83,7 @@ impl TxnBuilder {
 
     fn add_micro(&mut self, invoked: &Value, completed: Option<&Value>) -> Result<(), String> {
         let (f, name, value) = split_micro(invoked).ok_or(EXPECTED)?;
+        // A completion must repeat the name and the key of each micro-operation.
         let seen = match completed.map(|completed| (completed, split_micro(completed))) {
             None => None,
             Some((_, Some((same, of, seen)))) if (same, of) == (f, name) => Some(seen),
@@ -202,6 +204,8 @@ impl TxnBuilder {
         (micro.tag, micro.value) = (tag, value);
     }
 
+    /// Adds the next element of a read. Copies the list only if it departs from the key's longest
+    /// one.
     #[inline]
     pub(super) fn push_element(&mut self, key: u32, reading: &mut ListRead, atom: Atom) {
         let longest = &mut self.all.keys[key as usize].longest;
@@ -232,7 +236,8 @@ impl TxnBuilder {
         self.all.atoms.intern(value)
     }
 
-    /// Returns all transactions. Only now is it clear whether keys that were only read have lists.
+    /// Returns all transactions. Only at the end is it clear whether keys that were only read have
+    /// lists.
     pub(super) fn finish(mut self) -> Transactions {
         for place in 0..self.all.micros.len() as u32 {
             let Micro { key, tag, .. } = self.all.micros[place as usize];
@@ -240,6 +245,7 @@ impl TxnBuilder {
             if matches!(tag, MicroTag::SawBeginning | MicroTag::SawOther)
                 && *holds.get_or_insert(KeyType::List) == KeyType::Register
             {
+                // The key is a register, so the list that was read is a single value.
                 let list = self.atom(&self.all.value_at(place));
                 self.saw_value(place, list);
             }

@@ -1,5 +1,5 @@
-//! The events of a few transactions, with their times, nodes and errors. No verdict needs these, so they
-//! stay in the file until a report asks for them.
+//! Reads the events of a few transactions again, with their times, nodes and errors. No verdict
+//! needs these, so they stay in the file until a report asks for them.
 
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader};
@@ -69,6 +69,8 @@ fn select_lines(
         number += 1;
         if let Some((client, index)) = fast_reader::identify(&line, position) {
             position = position.map(|it| it + 1);
+            // Select every fault, each wanted invocation, and the next line of its client, which is
+            // the completion.
             let is_selected = match client {
                 None => true,
                 Some(client) if invocations.contains(&index) => waiting.insert(client),

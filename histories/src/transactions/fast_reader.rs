@@ -15,7 +15,7 @@ use crate::formats::order::events::TieFinder;
 use crate::operation::ProcessState;
 use crate::{Format, Header, Kind, formats};
 
-/// The header and the transactions; `None` for an unusual file.
+/// Reads the header and the transactions; `None` for an unusual file.
 pub(super) fn read(
     mut source: impl BufRead,
     format: Format,
@@ -74,14 +74,14 @@ pub(super) fn read(
 
 struct FastReader {
     builder: TxnBuilder,
-    /// Whether events have an index; otherwise it is their position.
+    /// True if events have an index; otherwise their position is their index.
     has_indices: bool,
     index_next: u64,
     order: LineOrder,
     clients: FxHashMap<u64, ProcessState>,
 }
 
-/// Whether the order of the lines is real, by the rules of [`formats::order::events`].
+/// Tracks whether the order of the lines is real, by the rules of [`formats::order::events`].
 #[derive(Default)]
 struct LineOrder {
     last_index: Option<i64>,
@@ -93,7 +93,7 @@ struct LineOrder {
 }
 
 impl LineOrder {
-    /// `None` if the lines must be sorted.
+    /// Adds a line. Returns `None` if the lines must be sorted.
     fn add(&mut self, fields: &LineFields) -> Option<()> {
         let Some(client) = fields.process? else {
             return Some(());
@@ -115,6 +115,7 @@ impl LineOrder {
 /// The fields of a line, without the value.
 #[derive(Default)]
 struct LineFields {
+    /// The client, once the field is read; `Some(None)` for the nemesis.
     process: Option<Option<u64>>,
     kind: Option<Kind>,
     is_txn: bool,
@@ -123,6 +124,7 @@ struct LineFields {
 }
 
 impl FastReader {
+    /// Parses one event. Like the other methods, returns `None` to give up on the file.
     fn read_line(&mut self, line: &[u8]) -> Option<()> {
         let mut text = LineCursor { bytes: line, at: 0 };
         if text.peek() == b'\n' {
@@ -144,6 +146,8 @@ impl FastReader {
                 b"index" => fields.index = Some(text.int()?),
                 b"time" => fields.time = Some(text.int()?),
                 b"value" => {
+                    // Parse the value at once if the fields that it needs came first. Otherwise
+                    // come back to it.
                     let is_known =
                         fields.process.is_some() && fields.kind.is_some() && fields.is_txn;
                     is_done = is_known && (fields.index.is_some() || !self.has_indices);
@@ -242,6 +246,7 @@ impl FastReader {
             text.expect(b'[')?;
             let f = text.name()?;
             let name = text.atom(&mut self.builder)?;
+            // The completion must match the invocation's key, and its kind of micro-operation.
             let asked = self.builder.all.micros[place as usize];
             if self.builder.all.keys[asked.key as usize].name != name {
                 return None;
@@ -274,8 +279,9 @@ impl FastReader {
     }
 }
 
-/// The client of a line that this reader has accepted, unless it is the nemesis, and the index of its
-/// event. That is `position`, if events have no index of their own. `None` for a blank line.
+/// Returns the client (`None` for the nemesis) and the index of a line that this reader has
+/// accepted. The index is `position` if events have no index of their own. Returns `None` for a
+/// blank line.
 pub(super) fn identify(line: &[u8], position: Option<u64>) -> Option<(Option<u64>, u64)> {
     line.strip_suffix(b"\n")?;
     let mut text = LineCursor { bytes: line, at: 0 };
@@ -299,8 +305,8 @@ struct LineCursor<'a> {
 }
 
 impl<'a> LineCursor<'a> {
-    /// The next byte that is not blank. Commas are blank, as in EDN, and colons after names in
-    /// JSON.
+    /// Returns the next byte that is not blank. Commas are blank, as in EDN. The final newline
+    /// stops the loop.
     #[inline]
     fn peek(&mut self) -> u8 {
         while let b' ' | b',' | b'\t' | b'\r' = self.bytes[self.at] {
@@ -315,7 +321,7 @@ impl<'a> LineCursor<'a> {
     }
 
     fn open_record(&mut self) -> Option<()> {
-        // One of Jepsen's records has its name before the brace.
+        // A Jepsen record has its tag before the brace.
         if self.peek() == b'#' {
             let rest = &self.bytes[self.at + 1..];
             let tag = &rest[..rest.iter().position(|&byte| byte == b'{')?];
@@ -327,7 +333,7 @@ impl<'a> LineCursor<'a> {
         self.expect(b'{')
     }
 
-    /// A keyword, or a quoted name with an optional colon.
+    /// Reads a keyword, or a quoted name with an optional colon.
     #[inline]
     fn name(&mut self) -> Option<&'a [u8]> {
         if self.peek() == b'"' {
@@ -345,7 +351,7 @@ impl<'a> LineCursor<'a> {
         self.is_over().then_some(&self.bytes[begin..self.at])
     }
 
-    /// A string without a backslash.
+    /// Reads a string without a backslash.
     fn quoted(&mut self) -> Option<&'a [u8]> {
         self.expect(b'"')?;
         let rest = &self.bytes[self.at..];
@@ -354,7 +360,7 @@ impl<'a> LineCursor<'a> {
         (rest[length] == b'"').then_some(&rest[..length])
     }
 
-    /// Whether a word or number ends here.
+    /// Returns true if a word or number ends here.
     #[inline]
     fn is_over(&self) -> bool {
         matches!(
@@ -387,7 +393,7 @@ impl<'a> LineCursor<'a> {
         (self.name()? == b"nemesis").then_some(None)
     }
 
-    /// Null, a number, a string or a keyword.
+    /// Reads null, a number, a string or a keyword.
     #[inline]
     fn atom(&mut self, builder: &mut TxnBuilder) -> Option<Atom> {
         match self.peek() {
@@ -422,7 +428,7 @@ impl<'a> LineCursor<'a> {
         }
     }
 
-    /// Skips the `#` of a set, as every partition has, or a tag such as `#inst`.
+    /// Skips the `#` of a set, which every partition's value has, or a tag such as `#inst`.
     fn skip_tag(&mut self) -> Option<()> {
         self.at += 1;
         let rest = &self.bytes[self.at..];

@@ -20,7 +20,7 @@ pub(crate) fn header() -> Header {
 pub(crate) struct SessionBuilder {
     builder: TxnBuilder,
     is_aborted: bool,
-    /// Places where an interrupted transaction continues.
+    /// The points where an interrupted transaction continues, as `(micro-operation, transaction)`.
     resumed: Vec<(u32, u32)>,
     version_0: Atom,
     /// Keys to which a transaction wrote 0.
@@ -86,6 +86,7 @@ impl SessionBuilder {
             join_parts(&mut all, &self.resumed);
         }
         self.has_written_0.sort_unstable();
+        // A read of 0 found the initial value, unless a transaction wrote 0 to that key.
         for micro in &mut all.micros {
             let is_first = micro.tag == MicroTag::SawValue
                 && micro.value == self.version_0
@@ -98,8 +99,9 @@ impl SessionBuilder {
     }
 }
 
-/// Joins the parts of each transaction.
+/// Makes the micro-operations of each interrupted transaction contiguous.
 fn join_parts(all: &mut Transactions, resumed: &[(u32, u32)]) {
+    // Each part runs from its start to the start of the next part.
     let begun = (0..).zip(&all.txns).map(|(txn, it)| (it.first, txn));
     let mut parts: Vec<(u32, u32)> = begun.chain(resumed.iter().copied()).collect();
     parts.sort_unstable();

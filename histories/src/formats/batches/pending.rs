@@ -1,4 +1,5 @@
-//! Packed events whose order and processes depend on the whole file.
+//! Holds the packed events of all batches until the end of the file, because their order and their
+//! processes depend on the whole file.
 
 use crate::formats::calls::{self, CallSpan};
 use crate::formats::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
@@ -9,23 +10,24 @@ use crate::formats::times::event_time;
 use crate::packed::{EventParts, PackedEvent, Packer};
 use crate::{Kind, Process, Value};
 
-/// Stands for the nemesis in the `process` of a pending event.
+/// The `process` of a pending event of the nemesis.
 const NEMESIS: u32 = u32::MAX;
 
 #[derive(Default)]
 pub(super) struct PendingEvents {
-    /// In the order of the file. A whole operation has two. Any other has its client as its process,
-    /// without [`FIRST_NAMED`].
+    /// The events, in the order of the file. A record of a whole operation has two events. Any
+    /// other event has its client as its process, minus [`FIRST_NAMED`] for a named client.
     events: Vec<PackedEvent>,
     has_numbered_client: bool,
     has_named_client: bool,
     lacks_times: bool,
-    /// If records are whole operations, their times.
+    /// The times of the operations, if each record is a whole operation.
     calls: Vec<CallSpan>,
 }
 
 impl PendingEvents {
-    /// The memory that it takes to put them in order, which copies the events of whole operations.
+    /// Returns the memory needed to put the events in order, which copies those of whole
+    /// operations.
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&*self.events) + self.calls.len() * size_of::<(CallSpan, [PackedEvent; 2])>()
     }
@@ -40,6 +42,7 @@ impl PendingEvents {
         self.events.push(placeholder);
     }
 
+    /// Packs a client's record. Returns `None` if it does not fit the packed form.
     pub(super) fn add(&mut self, record: &OpRecord, packer: &mut Packer) -> Option<()> {
         let client = record.client_number().unwrap_or(0);
         self.has_numbered_client |= client < FIRST_NAMED;
@@ -72,9 +75,10 @@ impl PendingEvents {
         Some(())
     }
 
-    /// Makes them the history of `packer`.
+    /// Puts the events in order, and makes them the history of `packer`.
     pub(super) fn put_in_order(self, parsed: &RecordSet, packer: &mut Packer) -> Option<()> {
-        // Clients with names get small numbers, unless others have those.
+        // Named clients get small numbers, which may clash with numbered clients. Give up on a file
+        // with both.
         let first = match (
             self.has_numbered_client,
             self.has_named_client,
@@ -94,6 +98,7 @@ impl PendingEvents {
         Some(())
     }
 
+    /// Orders a log that has a record for each event.
     fn order_events(
         mut self,
         first: u64,
@@ -111,12 +116,14 @@ impl PendingEvents {
             lacks_times: self.lacks_times,
         };
         let mut arrangement = log.arrange(&parsed.evidence(), &mut packer.outline);
+        // A clock that jumps back needs the whole file.
         if arrangement.step_back.is_some() {
             return None;
         }
         arrangement.apply(&mut self.events);
 
-        // The faults are in the outline, with their positions in the file.
+        // The faults are in the outline, with their positions in the file. Give them their new
+        // positions.
         if !arrangement.positions.is_empty() {
             packer.outline.order_by_time();
             let places = self
@@ -148,6 +155,7 @@ impl PendingEvents {
         )
     }
 
+    /// Orders a log that has one record for each operation.
     fn order_calls(
         mut self,
         first: u64,
@@ -217,7 +225,8 @@ impl PendingEvents {
         Some(())
     }
 
-    /// The calls are sorted by their times and clients.
+    /// Returns the calls that repeat an earlier line. The calls must be sorted by their times and
+    /// clients.
     fn find_repeats(&self, parsed: &RecordSet, packer: &Packer) -> Vec<CallSpan> {
         let moment_of = |call: &CallSpan| (call.begin, call.end, call.client);
         let content_of = |call: &CallSpan| {

@@ -1,5 +1,5 @@
-//! Operations from all over a long file, which show the patterns of its ignored fields. A field may
-//! look harmless in every batch, and still differ between them.
+//! Keeps a random sample of operations from all over a long file, to find the patterns of its
+//! ignored fields. A field may look harmless in every batch, and still differ between batches.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -7,13 +7,16 @@ use super::Decisions;
 use crate::formats::fields::{OpRecord, RecordPart};
 use crate::formats::pairs::{PairedRecords, find_begins};
 
-/// If each of a million keys occurs twice, this many records still show some of them twice.
+/// The size of the sample. If each of a million keys occurs twice, this many records still show
+/// some of them twice.
 const RECORDS_MAX: usize = 1 << 14;
 
-/// A few operations of a kind show it as well as many. Together, these fill a quarter of the sample.
+/// The number of records that are kept from whole batches: a quarter of the sample. A few
+/// operations of a kind show it as well as many.
 const WHOLE_RECORDS_MAX: usize = RECORDS_MAX / 4;
 
-/// Each operation has a random rank. Half of them have at least 1, a quarter 2, and so on.
+/// A sample of bounded size. Each operation gets a random rank: half of them at least 1, a quarter
+/// at least 2, and so on. The sample holds those from `lowest_rank` up.
 #[derive(Default)]
 pub(super) struct Sample {
     records: Vec<(u32, OpRecord)>,
@@ -23,7 +26,8 @@ pub(super) struct Sample {
 }
 
 impl Sample {
-    /// A batch that `is_remarkable` is kept whole, because a rare value may have made it so.
+    /// Samples the completed operations of a batch. A batch that `is_remarkable` has a new ignored
+    /// field or question. It is kept whole, because a rare value may be the cause.
     pub(super) fn add(&mut self, pairs: &PairedRecords, is_remarkable: bool) {
         for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
             let Some(begin) = begin.filter(|_| record.part != RecordPart::Begin) else {
@@ -48,6 +52,7 @@ impl Sample {
             self.records.push((rank, record.clone()));
         }
 
+        // Each higher rank halves the sample.
         while self.records.len() > RECORDS_MAX {
             self.lowest_rank += 1;
             self.records.retain(|(rank, _)| *rank >= self.lowest_rank);

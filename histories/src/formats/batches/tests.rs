@@ -1,4 +1,4 @@
-//! A file that is packed in batches has the history that it has when it is read whole.
+//! Tests that packing a file in batches gives the same history as reading it whole.
 
 use std::path::Path;
 
@@ -69,7 +69,7 @@ fn as_edn(history: &History) -> Vec<String> {
     })
 }
 
-/// A line for each call in the order of their ends, with named clients and other words.
+/// Writes one line for each call, in the order of their ends, with named clients and other words.
 fn as_calls(history: &History) -> Vec<String> {
     let mut operations = history.operations().unwrap();
     operations.retain(|it| it.completed.is_some());
@@ -122,7 +122,7 @@ fn usual_files_are_packed() {
     assert!(packs(str::from_utf8(&native).unwrap(), Format::Edn));
 }
 
-/// Each changes the meaning of other lines, or needs a question or an error.
+/// Lines that each change the meaning of other lines, or need a question or an error.
 const EDN_MISFITS: [&str; 5] = [
     "{:time 999000000, :process 90, :type :invoke, :f :write, :value 3}",
     "{:time 999000000, :process 90, :type :invoke, :f :enqueue, :value [0 3]}",

@@ -53,7 +53,7 @@ pub(super) fn read_text(source: impl BufRead) -> ParseResult<Transactions> {
     Ok(all.finish())
 }
 
-/// Returns true for a write, with the variable and the version.
+/// Parses an event into `(is a write, variable, version)`.
 fn parse_event(event: &str) -> Option<(bool, &str, Value)> {
     let writes = event.contains(":=");
     let (variable, version) = event.split_once(if writes { ":=" } else { "==" })?;

@@ -1,4 +1,4 @@
-//! Reads what Clojure prints after a `#`.
+//! Reads the EDN forms that Clojure prints after a `#`.
 //!
 //! | printed | value |
 //! |---|---|
@@ -19,7 +19,7 @@ use crate::formats::source::{ParseResult, Position, TEXT_MAX};
 const NO_CONTENT: &str = "an object that prints no content";
 
 impl<R: Read> EdnReader<R> {
-    /// Reads from behind the `#` at `place`.
+    /// Reads the form after the `#` at `place`, which is already consumed.
     pub(super) fn read_dispatch(&mut self, place: Position) -> ParseResult<Value> {
         if self.source.eat(b'{')? {
             let mut values = self.nested(|it| it.read_list(b'}', place))?;
@@ -57,7 +57,7 @@ impl<R: Read> EdnReader<R> {
         }
     }
 
-    /// Reads a form in which symbols and addresses are usual.
+    /// Reads a form without marking its symbols and addresses as invalid.
     fn read_description(&mut self) -> ParseResult<Value> {
         let earlier = self.invalid.take();
         let description = self.nested(Self::next_value)?;
@@ -73,7 +73,7 @@ impl<R: Read> EdnReader<R> {
             return Ok(Value::Text(format!("#object[{class} {text}]")));
         }
 
-        // Nothing shows whether two of these are equal.
+        // Without content, there is no way to tell whether two such objects are equal.
         self.set_invalid(place, || NO_CONTENT.to_owned());
         Ok(Value::Text(format!("#object{description}")))
     }
@@ -116,13 +116,14 @@ impl<R: Read> EdnReader<R> {
     }
 }
 
-/// Whether a text leaves out the content. Java's `Object.toString` has the class, `@` and a hash, and
-/// that of a buffer has the class and its positions.
+/// Returns true if an object's text leaves out its content. Java's `Object.toString` has the class,
+/// `@` and a hash, and that of a buffer has the class and its positions.
 fn is_identity(class: &str, text: &str) -> bool {
     text.strip_prefix(class)
         .is_some_and(|rest| rest.starts_with('@') || rest.starts_with("[pos="))
 }
 
+/// Qualifies the keys of `#:ns{…}`. A key with its own namespace keeps it, and `_/` opts out.
 fn with_namespace(map: Value, namespace: &str) -> Value {
     let Value::Map(map) = map else {
         return map;

@@ -10,7 +10,7 @@ use crate::{Kind, Value};
 /// etcd's tests record only a hash of a value with this many bytes or more.
 const HASHED_LENGTH: usize = 20;
 
-/// The error describes what was expected.
+/// The result of parsing. The error describes what was expected.
 type Parsed<T> = Result<T, String>;
 
 pub(super) type Fields = BTreeMap<String, Value>;
@@ -20,7 +20,7 @@ pub(super) struct EtcdOperation {
     pub(super) place: Position,
     pub(super) f: &'static str,
     pub(super) argument: Fields,
-    /// `None` if the client got an error.
+    /// The response; `None` if the client got an error.
     pub(super) answer: Option<Fields>,
     pub(super) error: Option<String>,
     pub(super) call: u64,
@@ -28,7 +28,7 @@ pub(super) struct EtcdOperation {
 }
 
 impl EtcdOperation {
-    /// `None` for a request that neither changes nor shows anything.
+    /// Parses an operation. Returns `None` for a request that neither changes nor shows anything.
     pub(super) fn parse(fields: &Value, place: Position) -> Parsed<Option<EtcdOperation>> {
         let time = |name: &str| fields.field(name)?.as_u64();
         let (Some(input), Some(output), Some(call), Some(end)) = (
@@ -47,6 +47,7 @@ impl EtcdOperation {
             return Ok(None);
         };
         let error = parse_error(output);
+        // A failed read shows nothing.
         if error.is_some() && f == "range" {
             return Ok(None);
         }
@@ -164,8 +165,8 @@ fn parse_txn(txn: &Value) -> Parsed<Fields> {
     Ok(fields(used))
 }
 
-/// A condition is on the version if it expects one, and otherwise on the revision. Revision 0 asks
-/// for a missing key.
+/// Parses a condition. It is on the version if it expects one, and otherwise on the revision.
+/// Revision 0 asks for a missing key.
 fn parse_condition(condition: &Value) -> Parsed<Fields> {
     let condition = with_only(condition, &["Key", "ExpectedRevision", "ExpectedVersion"])?;
     let expected = match int_field(condition, "ExpectedVersion") {
@@ -235,7 +236,8 @@ fn parse_response(f: &str, output: &Value) -> Parsed<Fields> {
             "Revision"
         },
     );
-    // The revision of a compaction is that of any member, however far behind.
+    // The revision in a compaction's response may come from a member that is far behind, so ignore
+    // it.
     if revision > 0 && f != "compact" {
         answer.insert("revision".to_owned(), revision.into());
     }
@@ -268,7 +270,7 @@ fn parse_response(f: &str, output: &Value) -> Parsed<Fields> {
     Ok(answer)
 }
 
-/// The errors that etcd's tests record as certain are those of its package `mvcc`.
+/// Parses an error that etcd's tests record as certain. These come from its package `mvcc`.
 fn parse_refusal(error: &str) -> Parsed<Fields> {
     let reason = match error {
         _ if error.ends_with("has been compacted") => "compacted",
@@ -282,12 +284,12 @@ fn parse_refusal(error: &str) -> Parsed<Fields> {
     Ok(fields([("refused", reason.into())]))
 }
 
-/// The result of a range, a put or a delete.
+/// Parses the result of a range, a put or a delete.
 fn parse_found(result: &Value) -> Parsed<Fields> {
     let entries = parse_each(result, "KVs", |entry| Ok(parse_entry(entry)))?;
     let mut found = Fields::new();
 
-    // Usually the count is that of the entries.
+    // Keep the count only if it differs from the number of entries.
     let listed = entries.as_list().map_or(0, <[_]>::len) as i64;
     if let Some(count) = result
         .field("Count")
@@ -313,8 +315,8 @@ fn parse_entry(entry: &Value) -> Fields {
     parsed
 }
 
-/// The value of a put or an entry. A transaction records a long value in full, and a read only its
-/// hash.
+/// Returns the value of a put or an entry, or its hash if it is long. A transaction records a long
+/// value in full, and a read only its hash.
 fn content(holder: &Value) -> Value {
     let value = holder.field("Value").unwrap_or(&Value::Null);
     let text = value
@@ -344,7 +346,8 @@ fn parse_each(holder: &Value, name: &str, parse: fn(&Value) -> Parsed<Fields>) -
     Ok(Value::List(parsed.collect::<Parsed<_>>()?))
 }
 
-/// Refuses a part of a request that sets another option than these. It may change the answer.
+/// Refuses a part of a request that sets an option outside `known`, because that may change the
+/// response.
 fn with_only<'a>(options: &'a Value, known: &[&str]) -> Parsed<&'a Value> {
     let mut all = options.as_map().into_iter().flatten();
     match all.find(|(name, value)| !known.contains(&name.as_str()) && !is_zero(value)) {
@@ -361,7 +364,7 @@ fn fields<'a>(all: impl IntoIterator<Item = (&'a str, Value)>) -> Fields {
         .collect()
 }
 
-/// Whether Go writes this value for a field that was not set.
+/// Returns true if Go writes this value for a field that was not set.
 fn is_zero(value: &Value) -> bool {
     match value {
         Value::Null | Value::Bool(false) | Value::Int(0) => true,
@@ -372,7 +375,7 @@ fn is_zero(value: &Value) -> bool {
     }
 }
 
-/// A field that is set.
+/// Returns a field, unless it is missing or has Go's zero value.
 fn field<'a>(value: &'a Value, name: &str) -> Option<&'a Value> {
     value.field(name).filter(|value| !is_zero(value))
 }

@@ -1,4 +1,4 @@
-//! Uses the revisions in all answers to place operations in time.
+//! Uses the revisions in etcd's responses to place operations in time.
 //!
 //! Each change of the store makes the next revision, so every order passes through all of them.
 
@@ -11,15 +11,15 @@ use crate::formats::source::ParseResult;
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
 
-/// Stands for all values that were written without an answer and never read. It is longer than any
-/// value that is not a hash.
+/// The stand-in for all values that were written without a response and never read. It is longer
+/// than any value that is not a hash.
 const UNREAD: &str = "(a value that nobody read)";
 
 /// A key with its value.
 type Write = (Value, Value);
 
 impl EtcdOperation {
-    /// The revision of the store after the operation, if the answer has it.
+    /// Returns the revision of the store after the operation, if the response has it.
     fn revision(&self) -> Option<i64> {
         number(self.answer.as_ref()?.get("revision"))
     }
@@ -31,7 +31,7 @@ impl EtcdOperation {
         self.f == "revoke" || steps.into_iter().any(|step| step.field("range").is_none())
     }
 
-    /// Whether the answer proves that this operation made its revision.
+    /// Returns true if the response proves that this operation made its revision.
     fn has_written(&self) -> bool {
         let Some(answer) = &self.answer else {
             return false;
@@ -51,7 +51,7 @@ impl EtcdOperation {
             || results.any(|it| it.field("deleted").is_some())
     }
 
-    /// The entries that its reads have returned with their values.
+    /// Returns the entries that the operation's reads returned with their values.
     fn entries(&self) -> impl Iterator<Item = &Value> {
         let answer = |name| list(self.answer.as_ref().and_then(|it| it.get(name)));
         let in_txn = answer("results")
@@ -100,7 +100,7 @@ pub(super) fn check_empty_start(operations: &[EtcdOperation]) -> ParseResult<()>
     Ok(())
 }
 
-/// Lists for each write without an answer the revisions that it can have made. This changes no
+/// Lists for each write without a response the revisions that it can have made. This changes no
 /// verdict, and spares the search from trying every set of such writes at every step.
 pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
     let mut answered_writes = operations
@@ -109,6 +109,7 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
     let mut reads = operations
         .iter()
         .filter(|it| it.f == "range" && !is_refused(it));
+    // The lists would be wrong if some response lacked its revision.
     if answered_writes.any(|it| it.revision().is_none()) || reads.any(|it| it.revision().is_none())
     {
         return;
@@ -134,7 +135,8 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
             match made_by.get(&write_of(put.get("key"), put.get("value"))) {
                 Some(revisions) => possible.extend(revisions),
                 None if put.get("value") == Some(&"".into()) => {}
-                // The search treats equal operations as one.
+                // Give all unread values one stand-in, because the search treats equal operations
+                // as one.
                 None => drop(put.insert("value".to_owned(), UNREAD.into())),
             }
         }
@@ -143,7 +145,7 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
     }
 }
 
-/// The revisions that must have been made, of which no answer shows who made them.
+/// Returns the revisions that must have been made, but that no response attributes to a write.
 fn free_revisions(operations: &[EtcdOperation], seen: &BTreeSet<i64>) -> BTreeSet<i64> {
     let asked = operations.iter().filter(|it| it.answer.is_some());
     let asked = asked.filter_map(|it| number(it.argument.get("at")));
@@ -191,9 +193,9 @@ pub(super) fn split_off_snapshots(operations: &mut [EtcdOperation]) -> Vec<EtcdO
 
 /// The times at which the store is known to have had each revision.
 struct Progress {
-    /// For each revision in an answer, the latest call among the answers up to that revision.
+    /// For each revision in a response, the latest call among the responses up to that revision.
     latest_calls: BTreeMap<i64, u64>,
-    /// For each revision in an answer, the earliest end among the answers from that revision on.
+    /// For each revision in a response, the earliest end among the responses from that revision on.
     earliest_ends: BTreeMap<i64, u64>,
 }
 

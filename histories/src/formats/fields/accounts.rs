@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use super::OpRecord;
 use crate::Value;
 
-/// Answers reads with what each account holds, if transfers name the columns.
+/// Builds the response of each read from its columns, if transfers name those columns as accounts.
 pub(super) fn fill_balances(records: &mut [OpRecord]) {
     let is_transfer = |it: &&OpRecord| it.f.eq_ignore_ascii_case("transfer");
     let transfers = records.iter().filter(is_transfer);
     let ends = transfers.flat_map(|it| ["from", "to"].map(|end| it.value.as_ref()?.field(end)));
-    // As transfers write them, by how they are called in small letters.
+    // The accounts as transfers spell them, by their names in lower case.
     let names = ends.flatten().map(Value::to_text);
     let accounts: BTreeMap<String, String> = names.map(|it| (it.to_lowercase(), it)).collect();
     if accounts.is_empty() {

@@ -1,5 +1,5 @@
-//! The clients of a history that has several files. A name that comes again in another file is another client,
-//! unless it goes on where it has stopped, as in a rotated log.
+//! Tells apart the clients of a history that has several files. A name that recurs in another file
+//! is another client, unless it resumes after the first has stopped, as in a rotated log.
 
 use std::path::Path;
 
@@ -10,18 +10,18 @@ use super::{Field, OpRecord, RecordPart, RecordSet};
 use crate::Process;
 use crate::formats::times::{RawTime, parse_time};
 
-/// In flags, the name of the field that a record without a client gets.
+/// The name by which flags refer to the file, when it stands in for a missing client field.
 const FIELD: &str = "file";
 
 #[derive(Default)]
 pub(in crate::formats) struct FileClients {
     /// The number and the name of the current file; `None` if there is only one.
     file: Option<(usize, String)>,
-    /// What each client of that file is called in the whole history.
+    /// For each client of the current file, its number in the whole history.
     renamed: FxHashMap<Option<u64>, u64>,
     /// The clients that earlier files have had under each name.
     namesakes: FxHashMap<Option<u64>, Vec<u64>>,
-    /// The latest time of each of those.
+    /// The latest time of each client so far.
     latest: FxHashMap<u64, RawTime>,
 }
 
@@ -37,7 +37,7 @@ impl FileClients {
         }
     }
 
-    /// The client of this name that has stopped last, if it has stopped by this time.
+    /// Returns the client of this name that stopped last, among those that had stopped by `time`.
     fn resumed(&self, own: Option<u64>, time: Option<RawTime>) -> Option<u64> {
         let namesakes = self.namesakes.get(&own)?.iter();
         let stopped = namesakes.filter_map(|it| Some((*self.latest.get(it)?, *it)));
@@ -74,7 +74,7 @@ impl RecordSet {
 
         let mut times = [Field::Start, Field::End, Field::Time].into_iter();
         let time = times.find_map(|role| parse_time(&fields.get(role)?.value));
-        // Without a name, only the end of a call shows that its client has begun it elsewhere.
+        // A record without a client continues an earlier file only if it is a completion.
         let may_resume = own.is_some() || record.part == RecordPart::End;
         let resumed = self.file_clients.resumed(own, time).filter(|_| may_resume);
         let name = match own {

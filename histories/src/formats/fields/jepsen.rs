@@ -1,7 +1,7 @@
 //! Histories in Jepsen's own terms, which Maelstrom also writes.
 //!
-//! Such a history is no guess. Jepsen documents `:type`, `:f`, `:process` and `:value`, and a suite
-//! may add any other key to an operation.
+//! Such a history needs no guessing. Jepsen documents `:type`, `:f`, `:process` and `:value`, and a
+//! suite may add any other key to an operation.
 
 use super::RecordPart::End;
 use super::{Field, OpRecord};
@@ -21,14 +21,15 @@ pub(in crate::formats) fn type_of<'a>(row: &'a RawRow, names: &[String]) -> Opti
     field(row, names, "type")?.as_text()
 }
 
-/// Whether a row completes an operation, and has its `:value`.
+/// Returns true if a row completes an operation, and has its `:value`.
 pub(super) fn is_completion(row: &RawRow, names: &[String]) -> bool {
     matches!(type_of(row, names), Some("ok" | "fail" | "info"))
         && field(row, names, "value").is_some()
 }
 
-/// Whether a key of a completion belongs to the suite, although its name has a meaning in other
-/// files. `:value` has the whole answer, and the position in the file has the time.
+/// Returns true if a key of a completion belongs to the suite, although its name has a meaning in
+/// other files. In Jepsen, `:value` has the whole response, and the position in the file gives the
+/// order.
 pub(super) fn is_suites_own(name: &str, role: Field) -> bool {
     use Field::{Amount, Args, Content, Input, Item, New, Old, Parts, Result, Start};
     let holds_answer = matches!(
@@ -39,7 +40,8 @@ pub(super) fn is_suites_own(name: &str, role: Field) -> bool {
     name != "value" && (holds_answer || holds_time)
 }
 
-/// Maelstrom's workload `echo` records the whole reply. Its field `echo` is the answer.
+/// Replaces each reply of Maelstrom's workload `echo` by its field `echo`. Maelstrom records the
+/// whole reply.
 pub(super) fn unwrap_echoes(records: &mut [OpRecord]) {
     for record in records {
         if record.part == End

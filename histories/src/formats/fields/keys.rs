@@ -1,4 +1,4 @@
-//! Keys that stand in values.
+//! Extracts the keys that a file has packed into its values, as *tuples*.
 //!
 //! With several keys, Jepsen writes values as `[key value]`, a cas as `[key [old new]]` or
 //! `[key old new]`, and a transaction as `[key transaction]`; nothing marks them. Values are read
@@ -9,7 +9,7 @@ use super::RecordPart::{Begin, End, Whole};
 use super::{OpRecord, is_transaction, micro_name};
 use crate::Value;
 
-/// Makes keys and values of values that hold both. Returns false if they do not.
+/// Splits each tuple into a key and a value. Returns false if the values are not tuples.
 pub(super) fn split_tuples(records: &mut [OpRecord]) -> bool {
     if !have_tuples(records) {
         return false;
@@ -22,7 +22,7 @@ pub(super) fn split_tuples(records: &mut [OpRecord]) -> bool {
     true
 }
 
-/// Splits one record of a file with tuples. Returns false if it is a call that has none.
+/// Splits one record of a file with tuples. Returns false if it is a call without a tuple.
 pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: bool) -> bool {
     if record.is_nemesis() {
         return true;
@@ -34,7 +34,7 @@ pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: 
         return false;
     };
 
-    // The answer of a whole operation may repeat the key.
+    // The response of a whole operation may repeat the key.
     if let Some(tuple @ Value::List(_)) = &record.answer
         && let Some((same, answer)) = split_tuple(tuple.clone())
         && same == key
@@ -66,7 +66,7 @@ fn qualify_registers(steps: &mut Value, key: &Value) {
     }
 }
 
-/// The records that say what a client asked for.
+/// Returns the records that hold a client's request: invocations and whole operations.
 fn calls(records: &[OpRecord]) -> impl Iterator<Item = &OpRecord> {
     let clients = records.iter().filter(|record| !record.is_nemesis());
     clients.filter(|record| record.part != End)
@@ -78,13 +78,14 @@ fn have_tuples(records: &[OpRecord]) -> bool {
         return false;
     }
 
-    // A whole read may have its answer in this place, so a pair shows nothing there.
+    // A whole read may have its response in this field, so only pairs in invocations prove tuples.
     let are_register_calls = calls(records)
         .all(|call| call.part == Begin && matches!(&*call.f, "read" | "write" | "cas"));
     are_register_calls || calls(records).any(shows_key)
 }
 
-/// In `[nil value]`, nil is a version that is not known yet.
+/// Returns true if a call's pair begins with nil. In `[nil value]`, nil is a version that is not
+/// known yet.
 fn lacks_key(call: &OpRecord) -> bool {
     let parts = call.value.as_ref().and_then(Value::as_list);
     matches!(parts, Some([Value::Null, ..]))
@@ -95,7 +96,7 @@ fn holds_steps(call: &OpRecord) -> bool {
     steps.and_then(<[Value]>::first).is_some_and(is_step)
 }
 
-/// Whether the value of a call makes no sense without a key in it.
+/// Returns true if the value of a call makes no sense unless it contains a key.
 fn shows_key(call: &OpRecord) -> bool {
     match call.value.as_ref().and_then(Value::as_list) {
         Some([_, Value::Null]) => call.part == Begin || call.f == "read" && call.answer.is_some(),
@@ -104,11 +105,12 @@ fn shows_key(call: &OpRecord) -> bool {
     }
 }
 
-/// The second part of a value that begins with its key; of a cas any with an old and a new value.
+/// Returns the second part of a value that may be a tuple. The tuple of a cas must have an old and
+/// a new value.
 fn tuple_value(record: &OpRecord) -> Option<&Value> {
     let is_cas = record.f == "cas" && record.part != End;
     match record.value.as_ref()?.as_list()? {
-        // Two steps are no key and no value.
+        // A transaction of two steps is not a key with a value.
         [first, _] if is_step(first) => None,
         [_, steps] if record.f == "txn" => Some(steps).filter(|steps| is_transaction(steps)),
         [_, both @ Value::List(old_new)] if is_cas => (old_new.len() == 2).then_some(both),
@@ -119,12 +121,12 @@ fn tuple_value(record: &OpRecord) -> Option<&Value> {
     }
 }
 
-/// Whether a value is a micro-operation, such as `["w", 1, 5]`.
+/// Returns true if a value is a micro-operation, such as `["w", 1, 5]`.
 fn is_step(value: &Value) -> bool {
     matches!(value.as_list(), Some([Value::Text(f), ..]) if micro_name(f).is_some())
 }
 
-/// The key of a tuple, and the rest.
+/// Splits a tuple into its key and the rest.
 fn split_tuple(tuple: Value) -> Option<(Value, Value)> {
     let Value::List(mut parts) = tuple else {
         return None;

@@ -1,4 +1,5 @@
-//! The argument and the answer in the record of [an operation of one's own](crate::formats::own_operations).
+//! Finds the argument and the response in the record of [an operation that the user's model
+//! defines](crate::formats::own_operations).
 
 use std::collections::BTreeMap;
 
@@ -7,7 +8,7 @@ use super::{Field, OpRecord, RecordPart, fill_extras};
 use crate::Value;
 use crate::formats::own_operations::{self, OwnOperations};
 
-/// Fills in the key, the argument and the answer of a record, and masks its name.
+/// Fills in the key, the argument and the response of a record, and masks its name.
 pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &OwnOperations) {
     if !record.f.is_empty() {
         record.f = own_operations::mask(&record.f);
@@ -25,7 +26,7 @@ pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &O
     fill_extras(record, fields);
 }
 
-/// Whether the record has NaN as the argument of an operation that takes none.
+/// Returns true if the record has NaN as the argument of an operation that takes none.
 pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> bool {
     let is_argument = record.part == RecordPart::Begin || record.answer.is_some();
     is_argument
@@ -34,7 +35,7 @@ pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> 
 }
 
 impl RowFields<'_> {
-    /// Takes the argument, or what the end of an operation has in its place.
+    /// Takes the argument, or for a completion the value in the same field.
     fn take_own_value(&mut self, parameters: &[String], part: RecordPart) -> Option<Value> {
         if self.has_field_for_each(parameters, part) {
             let named = self
@@ -54,7 +55,7 @@ impl RowFields<'_> {
         roles.into_iter().find_map(|role| self.take(role))
     }
 
-    /// Whether each parameter has a field of its own, as in a table.
+    /// Returns true if each parameter has a field of its own, as in a table.
     fn has_field_for_each(&self, parameters: &[String], part: RecordPart) -> bool {
         let has_field = |name: &String| self.fields.iter().any(|it| it.name == *name);
         if parameters.is_empty() || !parameters.iter().all(has_field) {
@@ -71,12 +72,13 @@ impl RowFields<'_> {
             };
             return parameters.len() > 1 && !value.value.as_map().is_some_and(has_all);
         }
-        // The value is then the answer, unless the record has another one, or none.
+        // The field `value` is then the response, unless the record has another response, or is an
+        // invocation.
         part != RecordPart::Begin && !self.has(Field::Result)
     }
 }
 
-/// Converts arguments in a row to the value that a model takes.
+/// Converts a list of arguments to the value that a model takes.
 fn from_list(arguments: Value, parameters: &[String]) -> Value {
     let Value::List(mut all) = arguments else {
         return arguments;

@@ -1,7 +1,7 @@
-//! What the fields of one record say, and the operation that they make.
+//! Extracts the name, the key and the value of an operation from the fields of one row.
 //!
-//! The parts of an operation stand in fields of their own, in an object that is one field, such as
-//! Porcupine's `Input`, in the variant of an enum, or in one text such as `SET x 1`.
+//! The parts of an operation may be in fields of their own, in a nested object such as Porcupine's
+//! `Input`, in the variant of an enum, or in one text such as `SET x 1`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,18 +18,19 @@ use crate::objects::ArgumentChange::{IfAbsent, Same, Times};
 use crate::objects::{self, is_known};
 use crate::synonyms;
 
-/// The fields of a record. Those that nothing takes are ignored in the end.
+/// The fields of a row, with their roles. Fields that no step takes end up as ignored fields.
 #[derive(Debug, Default)]
 pub(super) struct RowFields<'a> {
-    /// One that was taken stays in its place, without a name and as [`Field::Aside`].
+    /// The fields. A taken field stays in its place, without a name and as [`Field::Aside`].
     pub(super) fields: Vec<RowField<'a>>,
-    /// The [`bit_of`] each role that a field has had. Most questions are about other roles.
+    /// A filter with the [`bit_of`] each role that a field has had. Most lookups are for absent
+    /// roles, which it answers at once.
     roles: u128,
-    /// All that says how it ended.
+    /// All fields that say how the operation ended.
     pub(super) statuses: Vec<StatusField>,
-    /// Which kind of object it is, if a field is called so.
+    /// The kind of object, such as `queue`, if a field has that name.
     pub(super) named: Option<&'static str>,
-    /// Whether the key is the number of a row.
+    /// True if the key is the number of a row.
     pub(super) is_row: bool,
     /// The user's meanings, for fields in nested objects.
     pub(super) meanings: Option<&'a Meanings>,
@@ -42,14 +43,15 @@ pub(super) struct RowField<'a> {
     pub(super) value: Value,
 }
 
-/// Roles that share a bit only cost a search.
+/// Returns the bit of a role in the filter `roles`. If roles share a bit, that only costs a search.
 #[inline(always)]
 fn bit_of(role: Field) -> u128 {
     1 << (FxBuildHasher.hash_one(std::mem::discriminant(&role)) % u64::from(u128::BITS))
 }
 
 impl<'a> RowFields<'a> {
-    /// Keeps a field. Of several for the same, the user's counts, or else Jepsen's own, or else the first.
+    /// Adds a field. Among fields with the same role, the user's comes first, then Jepsen's own,
+    /// then the earliest.
     #[inline(always)]
     pub(super) fn add(&mut self, role: Field, name: impl Into<Cow<'a, str>>, value: Value) {
         let name = name.into();
@@ -61,9 +63,10 @@ impl<'a> RowFields<'a> {
         self.roles |= bit_of(role);
     }
 
+    /// Adds a status, a name, or a field whose role may already be taken.
     fn add_unusual(&mut self, role: Field, name: Cow<'a, str>, mut value: Value) {
         if let Field::Status(kind) = role {
-            // Most records have one, and a small block is much cheaper to free.
+            // Most records have a single status, and a small allocation is much cheaper to free.
             self.statuses.reserve_exact(1);
             return self.statuses.push(StatusField::new(kind, &name, value));
         }
@@ -72,7 +75,8 @@ impl<'a> RowFields<'a> {
             self.named = ["queue", "stack", "semaphore"]
                 .into_iter()
                 .find(|kind| *kind == plain);
-            // Each node may have its own address for the same object.
+            // Each node may have its own address for the same object, so keep only the path of a
+            // URL.
             let url = value.as_text().and_then(|url| url.split_once("://"));
             if let Some((_, path)) = url.and_then(|(_, it)| it.split_once('/')) {
                 value = Value::Text(format!("/{path}"));
@@ -80,6 +84,7 @@ impl<'a> RowFields<'a> {
         }
         let is_jepsens = matches!(&*name, "type" | "f" | "key" | "value" | "time");
         let is_declared = |name: &str| self.meanings.is_some_and(|it| it.field(name).is_some());
+        // Lookups find the first field of a role, so insert this one before those that it outranks.
         let gives_way = |it: &RowField| {
             let is_outranked = || !is_declared(&it.name) && (is_jepsens || is_declared(&name));
             let is_one_of_many = matches!(role, Field::Unknown | Field::KeyPart);
@@ -90,7 +95,7 @@ impl<'a> RowFields<'a> {
         self.fields.insert(at, RowField { role, name, value });
     }
 
-    /// Keeps an unknown field. Those of an object count one by one, as `meta.tenant`.
+    /// Adds an unknown field. An object is flattened into fields such as `meta.tenant`.
     pub(super) fn add_unknown(&mut self, name: Cow<'a, str>, value: Value) {
         match value {
             Value::Map(inner) if times::parse_time(&value).is_none() => {
@@ -119,7 +124,8 @@ impl<'a> RowFields<'a> {
         self.get(role).is_some()
     }
 
-    /// Takes a `timestamp` for the start, where a later `responseTime` is beside it.
+    /// Treats a `timestamp` as the start if a later `responseTime` accompanies it, and that as the
+    /// end.
     pub(super) fn detect_times(&mut self) {
         let value = |role| Some(&self.get(role)?.value);
         if let Some(end) = value(Field::Duration)
@@ -146,7 +152,7 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// The start of a call with a duration, or else its end.
+    /// Returns the start of a call that has a duration, or else its end.
     pub(super) fn time_beside_duration(&self) -> Option<WrittenTime<'a>> {
         self.get(Field::Duration)?;
         let written = |role| self.get(role).filter(|it| it.value != Value::Null);
@@ -161,7 +167,7 @@ impl<'a> RowFields<'a> {
             && times::is_unset_end(&start.value, &end.value)
         {
             self.take(Field::End);
-            // It would stand in for the end, and was never set either.
+            // A duration of 0 would stand in for the end, but it was never set either.
             self.take_if(Field::Duration, |it| *it == Value::Int(0));
         }
     }
@@ -171,7 +177,7 @@ impl<'a> RowFields<'a> {
         self.take_if(role, |_| true)
     }
 
-    /// Takes a field if it is as it should be.
+    /// Takes the first field of a role whose value satisfies `is`.
     #[inline(always)]
     pub(super) fn take_if(&mut self, role: Field, is: impl Fn(&Value) -> bool) -> Option<Value> {
         if !self.may_have(role) {
@@ -191,9 +197,9 @@ impl<'a> RowFields<'a> {
         self.take_if(role, |value| !matches!(value, Value::Null))
     }
 
-    /// The fields that are left, and that may say something about the operation.
+    /// Takes the fields that are left, and that may say something about the operation.
     pub(super) fn take_ignored(&mut self) -> IgnoredFields {
-        // Numbers of rows, and what stands before the first bar of a table, have no name.
+        // Skip fields without a name: row numbers, and the text before the first bar of a table.
         let counts = |it: &RowField| !it.role.is_inert() && !it.name.is_empty();
         if !self.fields.iter().any(counts) {
             return Vec::new();
@@ -204,7 +210,7 @@ impl<'a> RowFields<'a> {
         left.map(|it| (it.name.into_owned(), it.value)).collect()
     }
 
-    /// Takes in the fields of an object that stands in the record.
+    /// Adds the fields of a nested object.
     fn add_nested(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
         for (name, value) in fields {
             let role = self.meanings.and_then(|it| it.role(&name));
@@ -212,8 +218,8 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// Takes apart what names an operation and holds its parts, such as `{"Put":{"key":1}}` or
-    /// `{"type":"put","key":1}`; its name.
+    /// Unpacks an object that holds an operation, such as `{"Put":{"key":1}}` or
+    /// `{"type":"put","key":1}`, and returns the operation's name.
     fn open_operation(&mut self, mut fields: BTreeMap<String, Value>) -> Option<Value> {
         if has_role(&fields, &[Field::Op, Field::Type]) {
             self.add_nested(fields);
@@ -227,6 +233,7 @@ impl<'a> RowFields<'a> {
             return Some(self.add_call(&name, all));
         }
 
+        // Otherwise it must be the variant of an enum: a single field, named after the operation.
         let mut fields = fields.into_iter();
         let (Some((name, inner)), None) = (fields.next(), fields.next()) else {
             return None;
@@ -240,17 +247,18 @@ impl<'a> RowFields<'a> {
         Some(Value::Text(name))
     }
 
-    /// What is done, by a field of its own or in one of the others.
+    /// Takes the name of the operation, from its own field or from inside another.
     pub(super) fn take_operation(&mut self) -> Option<Value> {
         let mut f = match self.take_some(Field::Op) {
             Some(Value::Map(inner)) => self.open_operation(inner),
-            // As Redis' clients hand it over: `["SET", "x", "1"]`.
+            // A command as Redis' clients pass it: `["SET", "x", "1"]`.
             Some(Value::List(ref all)) if let [Value::Text(name), arguments @ ..] = &all[..] => {
                 Some(self.add_call(name, arguments.to_vec()))
             }
             f => f,
         };
         let is_named = f.is_some();
+        // The input, the content or the value may be an object with the operation's parts.
         for role in [Field::Input, Field::Content, Field::Value] {
             if is_named && role == Field::Value || !self.may_have(role) {
                 continue;
@@ -267,12 +275,13 @@ impl<'a> RowFields<'a> {
                 f = f.or_else(|| self.take(Field::Op).or_else(|| self.take(Field::Type)));
             }
         }
+        // The name may be a whole call, such as `SET x 1`.
         let call = f.as_ref().and_then(Value::as_text).and_then(parse_call);
         call.map(|(name, all)| self.add_call(name, all)).or(f)
     }
 
-    /// Keeps the arguments of a call, and returns its name. Three of the options behind the value of
-    /// Redis' `SET` change what it does.
+    /// Adds the arguments of a call, and returns its name. The options `NX`, `XX` and `GET` of
+    /// Redis' `SET` make it another operation.
     fn add_call(&mut self, mut name: &str, mut all: Vec<Value>) -> Value {
         let has_options = name.eq_ignore_ascii_case("set") && all.len() > 2;
         let options = all.split_off(if has_options { 2 } else { all.len() });
@@ -319,7 +328,8 @@ impl<'a> RowFields<'a> {
         is_write
     }
 
-    /// What names the object: its key, with that in which it is one of many.
+    /// Takes the key. A key with several parts, or with a container such as a table, becomes a
+    /// list.
     pub(super) fn take_key(&mut self) -> Option<Value> {
         let is_name = |value: &Value| matches!(value, Value::Text(_) | Value::Int(_));
         let is_text = |value: &Value| matches!(value, Value::Text(_));
@@ -341,7 +351,8 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// The value of `f`, which may stand in parts, or with the key as arguments.
+    /// Takes the value of the operation `f`. It may be spread over several fields, or be among the
+    /// arguments with the key.
     pub(super) fn take_value(&mut self, f: &str) -> Option<Value> {
         let mut value = self.take(Field::Value);
         if let Some(steps) = self.take_if(Field::Parts, |steps| matches!(steps, Value::List(_))) {
@@ -357,19 +368,19 @@ impl<'a> RowFields<'a> {
                 }
                 value = value.or(Some(rest));
             }
-            // With names.
+            // Named arguments.
             Some(Value::Map(all)) => {
                 self.add_nested(all);
                 value = value.or_else(|| self.take(Field::Value));
             }
             other => value = value.or(other),
         }
-        // A cas may have its new value beside the one that it expects.
+        // A cas may have its new value in `value`, next to a field with the expected one.
         let is_scalar = matches!(value, Some(Value::Int(_) | Value::Text(_) | Value::Bool(_)));
         if is_scalar && is_cas(f) && self.has(Field::Old) && !self.has(Field::New) {
             self.add(Field::New, "new", value.take().unwrap_or_default());
         }
-        // Or its value is a field of the struct that only other operations set.
+        // Or `value` is a zero value, in a field of the struct that only other operations set.
         let is_unset =
             is_scalar && is_cas(f) && self.has(Field::Old) && outcome::is_zero(value.as_ref());
         if (is_unset || value.as_ref().is_none_or(|value| *value == Value::Null))
@@ -380,7 +391,8 @@ impl<'a> RowFields<'a> {
         value
     }
 
-    /// The micro-operations of a transaction whose steps are objects, if they are.
+    /// Converts a transaction whose steps are objects into micro-operations; `None` for any other
+    /// value.
     fn parse_steps(&mut self, steps: &Value) -> Option<Value> {
         let has_objects = |all: &&[Value]| all.iter().any(|step| matches!(step, Value::Map(_)));
         let steps = steps.as_list().filter(has_objects)?;
@@ -406,6 +418,7 @@ impl<'a> RowFields<'a> {
             (key, value) = (key.or(first), Some(rest));
         }
         let micro = Value::List(vec![f.into(), key?, value.unwrap_or_default()]);
+        // The step's remaining fields become unknown fields of the whole row.
         let statuses = std::mem::take(&mut row.statuses).into_iter();
         let statuses = statuses.map(|it| (it.name, it.value));
         for (name, value) in statuses.chain(row.take_ignored()) {
@@ -414,7 +427,7 @@ impl<'a> RowFields<'a> {
         Some(micro)
     }
 
-    /// The argument of an operation whose parts stand in fields of their own.
+    /// Assembles the argument of an operation whose parts are in fields of their own.
     fn take_parts(&mut self, f: &str) -> Option<Value> {
         if f.eq_ignore_ascii_case("transfer") {
             let parts = [Field::From, Field::To, Field::Amount];
@@ -422,12 +435,12 @@ impl<'a> RowFields<'a> {
             return Some(transfer(from?, to?, amount?));
         }
         match (is_cas(f), self.take_some(Field::New)) {
-            // It may expect that there is nothing.
+            // Without an old value, the cas expects nil.
             (true, Some(new)) => {
                 let old = self.take_some(Field::Old).unwrap_or_default();
                 Some(Value::List(vec![old, new]))
             }
-            // It may also leave nothing behind.
+            // A new value of nil is valid too.
             (true, None)
                 if self.has(Field::New)
                     && let Some(old) = self.take_some(Field::Old) =>
@@ -438,12 +451,14 @@ impl<'a> RowFields<'a> {
                 let (from, to) = (self.take_some(Field::From)?, self.take_some(Field::To)?);
                 Some(Value::List(vec![from, to]))
             }
-            // A column of a table that is there for the cas alone, or what a counter adds.
+            // Other operations may use the column `new` of a cas, or have an amount, as a counter
+            // does.
             (false, new) => new.or_else(|| self.take_some(Field::Amount)),
         }
     }
 
-    /// Leaves of all that says how it ended what is about `f`.
+    /// Keeps only the statuses that apply to the operation `f`. One of them may turn out to be its
+    /// result.
     pub(super) fn retain_statuses(&mut self, f: &str) {
         let found = outcome::retain_statuses(&mut self.statuses, f);
         if let Some(found) = found.filter(|_| !self.has(Field::Result)) {
@@ -452,15 +467,16 @@ impl<'a> RowFields<'a> {
     }
 }
 
-/// Whether an operation writes on a condition.
+/// Returns true if `f` names a compare-and-set.
 pub fn is_cas(f: &str) -> bool {
-    // Most are called so that their first letter tells it.
+    // The first letter rules out most names cheaply.
     f.starts_with(['c', 'C', 't', 'T'])
         && (f == "cas" || objects::canonical_name(&["cas"], f).is_some())
 }
 
-/// Whether an object in a field with this role holds the parts of an operation. If that is named already,
-/// the object may be a value itself, unless it is the input, or has a key or an expected value.
+/// Returns true if an object in a field with this role holds the parts of an operation. If the
+/// operation is named already, the object may be a plain value, unless it is the input, or has a
+/// key or an expected value.
 fn is_operation(value: &Value, role: Field, is_named: bool) -> bool {
     use Field::{Input, Key, New, Old, Op, Type};
     let Some(fields) = value.as_map() else {
@@ -479,7 +495,7 @@ fn is_command(value: &Value) -> bool {
     matches!(value.as_list(), Some([Value::Text(name), ..]) if is_known(name))
 }
 
-/// Whether an object is the variant of an enum that is an operation.
+/// Returns true if an object is an operation written as the variant of an enum.
 fn is_variant(value: &Value) -> bool {
     let is_one = |(name, inner): (&String, &Value)| {
         is_known(name) && matches!(inner, Value::Map(_) | Value::List(_))
@@ -487,9 +503,11 @@ fn is_variant(value: &Value) -> bool {
     matches!(value, Value::Map(all) if all.len() == 1 && all.iter().all(is_one))
 }
 
-/// The key, if there is one, and the value in the arguments of `f`.
+/// Splits the arguments of `f` into the key, if there is one, and the value.
 fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
     let takes = objects::signature(f).arguments;
+    // The first argument is the key if there are more arguments than `f` takes, or if a pair
+    // follows it.
     let has_pair = takes == 2 && all.len() == 2 && matches!(all[1], Value::List(_));
     let has_more = takes == 0 && all.len() == 2 && !objects::is_query(f);
     let has_key = all.len() == takes + 1 || has_pair || has_more;
@@ -510,8 +528,8 @@ fn transfer(from: Value, to: Value, amount: Value) -> Value {
     Value::Map(parts.map(|(name, part)| (name.to_owned(), part)).into())
 }
 
-/// Takes apart a call that is written as one text, such as `SET x 1` or `enqueue(5)`: its name
-/// and its arguments.
+/// Parses a call that is written as one text, such as `SET x 1` or `enqueue(5)`, into its name and
+/// its arguments.
 pub(super) fn parse_call(text: &str) -> Option<(&str, Vec<Value>)> {
     let (name, rest) = text.split_once([' ', '('])?;
     if !is_known(name) {
@@ -548,7 +566,7 @@ fn are_micros(all: &[Value]) -> bool {
     all.iter().all(is_micro)
 }
 
-/// What Elle calls a micro-operation that is called `f`.
+/// Returns Elle's name for the micro-operation `f`, such as `w`.
 pub fn micro_name(f: &str) -> Option<&'static str> {
     synonyms::meaning("micro", &synonyms::normalize(f))
 }

@@ -1,5 +1,5 @@
-//! Ignored fields whose names show that they change what an operation does, such as `if_match`,
-//! `permits` or `ttl`.
+//! Recognises *options*: ignored fields whose names show that they change what an operation does,
+//! such as `if_match`, `permits` or `ttl`.
 //!
 //! No pattern in its values makes such a field harmless. Checkers do not know these options, so a
 //! verdict that may depend on one becomes unknown until the user has explained the field.
@@ -24,9 +24,9 @@ use crate::{Answer, Choice, Kind, Question, Value};
 /// The effect of an option. `words.txt` has the names of each kind.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OptionKind {
-    /// The update fails unless it holds.
+    /// The update fails unless the condition holds.
     Condition,
-    /// The update does nothing unless it holds, and may still report success.
+    /// The update does nothing unless the filter matches, and may still report success.
     Filter,
     DryRun,
     Permits,
@@ -42,9 +42,9 @@ pub(super) struct OptionContext<'a> {
     ops: &'a [CompletedOp<'a>],
     /// The number of units of the operations' times in a second, if the file shows it.
     ticks_per_second: Option<f64>,
-    /// Whether the operations have times, and not only an order.
+    /// True if the operations have times, and not only an order.
     has_times: bool,
-    /// Whether a model or a checker of the user's defines the operations.
+    /// True if a model or a checker of the user's defines the operations.
     has_own_operations: bool,
 }
 
@@ -63,12 +63,13 @@ impl<'a> OptionContext<'a> {
         }
     }
 
-    /// Times of an unknown unit count as seconds, so that nothing expires later than it really does.
+    /// Converts seconds to the file's unit of time. An unknown unit counts as seconds, so that
+    /// nothing expires later than it really does.
     fn to_ticks(&self, seconds: f64) -> RawTime {
         (seconds * self.ticks_per_second.unwrap_or(1.0)) as RawTime
     }
 
-    /// Whether the history may have lasted this long.
+    /// Returns true if the history may have lasted this long.
     fn lasts(&self, seconds: f64) -> bool {
         let first = self.ops.iter().map(|op| op.span[0]).min().unwrap_or(0);
         let last = self.ops.iter().map(|op| op.span[1]).max().unwrap_or(0);
@@ -80,13 +81,14 @@ impl<'a> OptionContext<'a> {
 pub(super) struct OptionField<'a> {
     pub(super) column: &'a Column<'a>,
     kind: OptionKind,
-    /// The operations on which it has an effect, each with its value.
+    /// The operations on which the option has an effect, each with its value.
     uses: Vec<(&'a CompletedOp<'a>, &'a Value)>,
 }
 
 impl<'a> OptionField<'a> {
+    /// Returns the field as an option, if it is named like one and has an effect on some operation.
     pub(super) fn recognize(column: &'a Column<'a>, file: &OptionContext<'a>) -> Option<Self> {
-        // The server has written the fields of an answer.
+        // The fields of a response come from the server, so they are not options.
         if column.name.contains("answer") {
             return None;
         }
@@ -111,8 +113,8 @@ impl<'a> OptionField<'a> {
         None
     }
 
-    /// The question about the field, if it may change this verdict in a way that no other question
-    /// covers.
+    /// Returns the question about the field, if it may change this verdict in a way that no other
+    /// question covers.
     pub(super) fn question(&self, is_valid: bool, file: &OptionContext) -> Option<Question> {
         if !self.may_change(is_valid, file) {
             return None;
@@ -132,6 +134,8 @@ impl<'a> OptionField<'a> {
         Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 
+    /// Returns true if the option may change a valid verdict, or an invalid one if `is_valid` is
+    /// false.
     fn may_change(&self, is_valid: bool, file: &OptionContext) -> bool {
         match self.kind {
             Condition => is_valid,
@@ -151,7 +155,7 @@ impl<'a> OptionField<'a> {
         !normalize(self.column.name).contains("prio")
     }
 
-    /// The answers for the readings in which a checker takes the option into account.
+    /// Returns the answers under which a checker takes the option into account.
     fn checkable_meaning(&self, is_valid: bool, file: &OptionContext) -> Vec<Answer> {
         let field = |meaning| vec![field_answer(self.column.name, meaning)];
         match self.kind {
@@ -164,7 +168,7 @@ impl<'a> OptionField<'a> {
         }
     }
 
-    /// What the option is, and how to get it checked.
+    /// Returns a description of the option, and advice on how to get it checked.
     fn explanation(&self, file: &OptionContext) -> (&'static str, &'static str) {
         const MODEL: &str = "check it with a model that has this parameter (--model)";
         let (meaning, remedy) = match self.kind {
@@ -191,7 +195,7 @@ impl<'a> OptionField<'a> {
         (meaning, remedy)
     }
 
-    /// Whether it may be the value that a write must find, and not a version.
+    /// Returns true if the option may be the value that a write must find, and not a version.
     fn holds_written_values(&self, file: &OptionContext) -> bool {
         let written: HashSet<&Value> = file.ops.iter().filter_map(CompletedOp::written).collect();
         let name = normalize(self.column.name);
@@ -202,7 +206,7 @@ impl<'a> OptionField<'a> {
         !is_version && self.uses.iter().all(is_expected)
     }
 
-    /// One reading, in which all weak reads have an unknown outcome.
+    /// Returns the single answer that gives all weak reads an unknown outcome.
     fn doubt_answers(&self) -> Vec<Answer> {
         let mut values: BTreeSet<String> = self.uses.iter().map(|it| it.1.to_text()).collect();
         if values.len() > VALUES_MAX {
@@ -214,7 +218,7 @@ impl<'a> OptionField<'a> {
         vec![values.iter().map(doubt).collect()]
     }
 
-    /// Whether a read returned a value after all writes of it may have expired.
+    /// Returns true if a read returned a value after all writes of that value may have expired.
     fn is_read_after_expiry(&self, file: &OptionContext) -> bool {
         let mut deadlines = HashMap::new();
         for (op, value) in &self.uses {
@@ -298,11 +302,13 @@ fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
     kinds
 }
 
-/// Whether a field with a vague name or value describes the test: reads and updates both have it.
+/// Returns true if a field with a vague name or value only describes the test, because both reads
+/// and updates have it.
 fn is_label(kind: OptionKind, parts: &[String], column: &Column, file: &OptionContext) -> bool {
     let is_vague = |value: &Value| match kind {
         Condition => parts.iter().any(|part| has_name("vague", part)),
-        // For etcd this is a stale read, and for others the level of the whole store.
+        // In etcd, `serializable` means a stale read. In other stores, it is the level of the whole
+        // store.
         WeakRead => normalize(&value.to_text()) == "serializable",
         _ => false,
     };
@@ -310,7 +316,8 @@ fn is_label(kind: OptionKind, parts: &[String], column: &Column, file: &OptionCo
     cells.any(|(at, value)| !applies_to(kind, &file.ops[*at]) && !is_off(value) && is_vague(value))
 }
 
-/// Whether a name is in a list of options, also with a unit of time or the `x-` of a header.
+/// Returns true if a name is in a list of options, perhaps with a unit of time or the `x-` of a
+/// header.
 fn has_name(list: &str, name: &str) -> bool {
     let is_listed = |name: &str| synonyms::means("option", list, name);
     is_listed(name)
@@ -318,7 +325,7 @@ fn has_name(list: &str, name: &str) -> bool {
         || list != "permits" && times::without_unit(name).any(|(stem, _)| is_listed(stem))
 }
 
-/// Whether a name is like `expected_version` or `x-goog-if-generation-match`.
+/// Returns true if a name is like `expected_version` or `x-goog-if-generation-match`.
 fn is_compound_condition(name: &str) -> bool {
     let is_version = |rest: &str| {
         let rest = rest.trim_end_matches("match").trim_end_matches("not");
@@ -330,7 +337,8 @@ fn is_compound_condition(name: &str) -> bool {
         || name.ends_with("ifnonematch")
 }
 
-/// Whether a value such as `"NX"`, `["EX", 10]` or `{"If-Match": "a"}` names an option of a list.
+/// Returns true if a value such as `"NX"`, `["EX", 10]` or `{"If-Match": "a"}` names an option of a
+/// list.
 fn holds_name(list: &str, value: &Value) -> bool {
     match value {
         Value::Text(text) => {
@@ -350,7 +358,7 @@ fn applies_to(kind: OptionKind, op: &CompletedOp) -> bool {
     match kind {
         Condition | Filter | DryRun | Expiry => !is_query(f),
         Permits | LockMode => is_lock(f),
-        // `put` and `insert` are more often writes, whose priority changes no answer.
+        // `put` and `insert` are more often writes, whose priority changes no response.
         Scheduling => canonical_name(QUEUE, f) == Some("enqueue") && micro_name(f).is_none(),
         WeakRead => is_query(f),
     }
@@ -361,10 +369,12 @@ fn is_lock(f: &str) -> bool {
     objects.iter().any(|it| canonical_name(it, f).is_some())
 }
 
-/// Whether an expiry can change the outcome of an operation, other than that of a plain read.
+/// Returns true if an expiry can change the outcome of an operation, other than that of a plain
+/// read.
 fn sees_expiry(op: &CompletedOp) -> bool {
     let f = &op.begin.f;
     let expected = op.begin.value.as_ref().and_then(Value::as_list);
+    // A cas that expects nil succeeds once the key has expired.
     if is_cas(f) {
         return expected.and_then(<[Value]>::first) == Some(&Value::Null);
     }
@@ -375,7 +385,7 @@ fn sees_expiry(op: &CompletedOp) -> bool {
     !is_plain && f != "txn"
 }
 
-/// Whether the value differs from the default of the option.
+/// Returns true if the value differs from the default of the option.
 fn has_effect(kind: OptionKind, parts: &[String], value: &Value) -> bool {
     let word = normalize(&value.to_text());
     let is_named = |name: &str| parts.iter().any(|part| part == name);

@@ -1,8 +1,8 @@
 //! Questions about ignored fields that may change the verdict. Such a field may be a part of the key,
 //! an amount, a condition, an expiry, or a sign that the call never happened.
 //!
-//! Each meaning is a way to read the file that can be checked. If all ways give the same verdict, the
-//! field does not matter.
+//! Each meaning gives a way to read the file, which can then be checked. If all ways give the same
+//! verdict, the field does not matter.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -17,12 +17,13 @@ use crate::formats::times::{UNIT, parse_time};
 use crate::objects::{KV, canonical_name};
 use crate::{Answer, Choice, History, Kind, Question, Value};
 
-/// The most fields that are described or joined to a key, and the most values of a field that are
-/// tried one by one.
+/// The maximum number of fields that are described or joined to a key. `VALUES_MAX` limits the
+/// values of a field that are tried one by one.
 const FIELDS_MAX: usize = 16;
 pub(super) const VALUES_MAX: usize = 8;
 
-/// A command line names this many harmless fields; with more, it would not fit on a line.
+/// The maximum number of harmless fields that a suggested command line names. More would not fit on
+/// a line.
 const NAMED_MAX: usize = 2;
 
 /// Facts about the operations of a file, which limit the meanings of its fields.
@@ -30,7 +31,7 @@ struct FileFacts<'a> {
     written: HashSet<&'a Value>,
     has_keys: bool,
     has_misses: bool,
-    /// Whether the file is in Jepsen's terms, where `:ok` says that a call took effect.
+    /// True if the file is in Jepsen's terms, where `:ok` says that a call took effect.
     is_jepsens: bool,
     meanings: &'a Meanings,
 }
@@ -47,12 +48,14 @@ fn is_no(value: &Value) -> bool {
 }
 
 impl<'a> FieldProfile<'a> {
-    /// The meanings that may change this verdict; `None` if there are none.
+    /// Returns the meanings that may change this verdict; `None` if there are none.
     fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<OpenField<'a>> {
         let column = self.column;
         let pattern = self.pattern(self.is_answer() && is_valid);
         let is_option = self.may_be_option(pattern);
         let may_be_result = self.may_be_result();
+        // A condition can break a valid history. An invalid one may be excused by an expiry or by
+        // calls without effect.
         let may_matter = match is_valid {
             true => pattern == Unexplained && self.may_be_condition(file),
             false => pattern == Unexplained || is_option || may_be_result,
@@ -81,7 +84,7 @@ impl<'a> FieldProfile<'a> {
         Some(OpenField { column, answers })
     }
 
-    /// The meanings that would explain a violation: an expiry, or calls without an effect.
+    /// Returns the meanings that would explain a violation: an expiry, or calls without an effect.
     fn excuse_answers(&self, is_option: bool, file: &FileFacts) -> Vec<Answer> {
         let mut answers = Vec::new();
         if self.may_be_expiry(file) {
@@ -95,27 +98,30 @@ impl<'a> FieldProfile<'a> {
         answers
     }
 
-    /// Whether the field may have forbidden an update. Jepsen's suites also pass modes, and keys that
-    /// every call has.
+    /// Returns true if the field may have forbidden an update. Jepsen's suites also pass modes, and
+    /// keys that every call has; those are not conditions.
     fn may_be_condition(&self, file: &FileFacts) -> bool {
         let is_suites_own = self.is_everywhere || self.is_on_queries || self.is_mode();
         self.is_on_updates && !(file.is_jepsens && is_suites_own)
     }
 
-    /// Whether the field may excuse a violation. In Jepsen's terms, a call that is `:ok` took effect,
-    /// so only a mode can: a read may ask for an old value, and a lock may be shared.
+    /// Returns true if the field may excuse a violation. In Jepsen's terms, a call that is `:ok`
+    /// took effect, so only a mode can excuse one: a read may ask for an old value, and a lock may
+    /// be shared.
     fn may_cast_doubt(&self, file: &FileFacts) -> bool {
         let is_on_writes = self.is_on_updates && self.are_updates_writes();
         !file.is_jepsens || self.is_mode() && !is_on_writes
     }
 
-    /// Whether it only holds words or booleans. Digits show a node, an id, a version or a time.
+    /// Returns true if the field only holds words or booleans. Digits suggest a node, an id, a
+    /// version or a time.
     fn is_mode(&self) -> bool {
         let has_digits = |value: &Value| value.to_text().contains(char::is_numeric);
         self.column.all(|value| !has_digits(value))
     }
 
-    /// Answers that say that the field is a condition, and that it should have stopped the update.
+    /// Returns the answers that say that the field is a condition, and that it should have stopped
+    /// the update.
     fn refusal_answers(&self) -> Vec<Answer> {
         let updates = self.cells().filter(|(op, _)| !op.is_query);
         let values: BTreeSet<&Value> = updates.map(|(_, value)| value).collect();
@@ -140,7 +146,8 @@ impl<'a> FieldProfile<'a> {
         ops.all(|op| op.is_query || is_write(&op.begin.f))
     }
 
-    /// Whether it has a pattern, but looks like an option of some operations: `shared: true`, `ttl: 9`.
+    /// Returns true if the field has a pattern, but looks like an option of some operations:
+    /// `shared: true`, `ttl: 9`.
     fn may_be_option(&self, pattern: FieldPattern) -> bool {
         // A deadline grows with time, and so may a priority.
         let is_later = |(op, it): (&CompletedOp, _)| {
@@ -155,12 +162,14 @@ impl<'a> FieldProfile<'a> {
             && (pattern == Label || pattern == Descriptive && !self.is_answer() && is_deadline())
     }
 
+    /// Returns true if the field may be a part of the key, such as a tenant.
     fn may_be_key(&self, pattern: FieldPattern, is_valid: bool, file: &FileFacts) -> bool {
         let column = self.column;
         let is_on_begin = |(op, _): (&CompletedOp, _)| {
             let mut fields = op.begin.extras().ignored.iter();
             op.begin.f != "txn" && fields.any(|(name, _)| name == column.name)
         };
+        // A part of the key is a repeating name that every request has.
         let has_names = !self.is_answer() && column.has_names() && column.repeats();
         if !has_names || !self.is_everywhere || !self.cells().all(is_on_begin) {
             return false;
@@ -179,8 +188,8 @@ impl<'a> FieldProfile<'a> {
         }
     }
 
-    /// Whether every value that was read was also written with the same value of this field; `None`
-    /// if no read shows it.
+    /// Returns whether every value that was read was also written with the same value of this
+    /// field; `None` if no read shows that.
     fn keeps_data_apart(&self) -> Option<bool> {
         let (mut written, mut written_with) = (HashSet::new(), HashSet::new());
         for (op, field) in self.cells() {
@@ -190,9 +199,12 @@ impl<'a> FieldProfile<'a> {
         let reads = self.cells().filter(|(op, _)| op.is_query && !op.is_miss());
         let reads = reads.map(|(op, field)| ((&op.begin.key, op.end.result()), field));
         let explained = reads.filter(|(data, _)| written.contains(data));
+        // `false` sorts first, so the minimum is true only if all are.
         explained.map(|read| written_with.contains(&read)).min()
     }
 
+    /// Returns true if the field may be the amount of a counter's operation that has none, or only
+    /// 1 or -1.
     fn may_be_amount(&self, pattern: FieldPattern) -> bool {
         let lacks_amount = |(op, _): (&CompletedOp, _)| {
             let value = op.begin.value.as_ref().unwrap_or(&Value::Null);
@@ -210,14 +222,15 @@ impl<'a> FieldProfile<'a> {
         !self.is_everywhere && !self.is_answer() && file.has_misses && self.cells().any(is_limit)
     }
 
-    /// Whether these are the answers of deletes or additions, which are never just ignored.
+    /// Returns true if the field holds the responses of deletes or additions, which are never just
+    /// ignored.
     fn may_be_result(&self) -> bool {
         let f = self.column.name.strip_suffix(".answer");
         f.is_some_and(|f| may_be_results(f, self.column.values.iter().copied()))
     }
 
-    /// Whether reads have written values in this field, which is named like their answer, or beside which that is
-    /// never set.
+    /// Returns true if the field may be the real response of reads. It holds written values, and
+    /// either it is named like a response, or the reads' own response is never set.
     fn is_dropped_answer(&self, file: &FileFacts) -> bool {
         let role = Field::named(self.column.name);
         let of_reads = || self.cells().filter(|(op, _)| op.is_query);
@@ -227,7 +240,8 @@ impl<'a> FieldProfile<'a> {
             && of_reads().any(|(op, it)| file.written.contains(it) && op.end.result() != Some(it))
     }
 
-    /// A field of writes that holds written values may be the value that they expect, or replaced.
+    /// Returns the answer for a field of writes that holds written values. It may be the value that
+    /// the writes expect, or the value that they replaced.
     fn condition_answer(&self, is_valid: bool, file: &FileFacts) -> Option<Answer> {
         let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
         if self.is_on_queries || micro_name(f) != Some("w") {
@@ -244,7 +258,8 @@ impl<'a> FieldProfile<'a> {
         (holds_values || may_be_broken).then(|| field_answer(column.name, "condition"))
     }
 
-    /// Answers that make the outcome unknown for the calls with one value, or with any.
+    /// Returns the answers that make the outcome unknown for the calls with one value of the field,
+    /// or with any.
     fn doubt_answers(&self, is_option: bool) -> Vec<Answer> {
         let values = &self.column.values;
         // A count on a write is a version or a limit, and does not say that the write was refused.
@@ -291,6 +306,7 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
     let recognize = |column| OptionField::recognize(column, &context);
     let options: Vec<OptionField> = fields.iter().filter_map(recognize).collect();
 
+    // The verdict is not known yet, so prepare the questions for both.
     for is_valid in [true, false] {
         let open = profiles
             .iter()
@@ -307,8 +323,8 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
     }
 }
 
-/// The questions about options. Each takes its field out of `open`, with the meanings that are tried
-/// for it.
+/// Returns the questions about options. Each takes its field out of `open`, with the meanings that
+/// are tried for it.
 fn ask_about_options(
     options: &[OptionField],
     is_valid: bool,
@@ -330,22 +346,22 @@ fn ask_about_options(
     questions
 }
 
-/// The fields that may say something about an operation. In Jepsen's terms, a key that comes only with
-/// the completion was no condition of the call.
+/// Returns the fields that may say something about an operation. In Jepsen's terms, a key that
+/// comes only with the completion was not a condition of the call.
 fn fields_in_question<'a>(ops: &[CompletedOp<'a>], is_jepsens: bool) -> Vec<Column<'a>> {
     let numbered = ops.iter().enumerate();
     let both_ends = numbered.clone();
     let mut fields = gather(both_ends.flat_map(|(at, op)| [(at, op.begin), (at, op.end)]));
     if is_jepsens {
-        // This is the `:value` of a completion, where it differs from that of the call.
+        // Keep only the `:value` of a completion, where it differs from that of the call.
         fields.retain(|field| field.name.ends_with(".answer"));
         fields.extend(gather(numbered.map(|(at, op)| (at, op.begin))));
     }
     fields
 }
 
-/// Whether the user has answered the question about a field. It may still be left over, because an
-/// amount or a condition only applies to some operations.
+/// Returns true if the user has answered the question about a field. The field may still be left
+/// over, because an amount or a condition only applies to some operations.
 fn is_settled(name: &str, meanings: &Meanings) -> bool {
     let is_tried = matches!(
         meanings.field(name),
@@ -360,7 +376,8 @@ fn key_fields<'a>(open: &[OpenField<'a>]) -> impl Iterator<Item = &'a str> {
     tried.filter(is_key).map(|it| it.column.name)
 }
 
-/// The question for one verdict. Each answer gives one field a meaning, or makes several the key.
+/// Builds the question for one verdict. Each answer gives one field a meaning, or makes several the
+/// key.
 fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> Question {
     let client = history.may_be_clients.iter().flatten().next();
     let harmless = |name| match client.is_some_and(|it| it == name) {

@@ -1,4 +1,4 @@
-//! The order of a log that has one line for each start, and one for each end.
+//! Orders a log that has one line for each start, and one for each end.
 //!
 //! The order of its lines is real if it has Jepsen's `:index`, if it has no times, or if its user says so.
 //! Any other log may have been buffered, joined or sorted, so its times decide.
@@ -22,11 +22,11 @@ use crate::{Choice, History, Kind, Question};
 const BY_LINES: Choice = Choice::Order(RealOrder::Lines);
 const BY_TIMES: Choice = Choice::Order(RealOrder::Times);
 
-/// All that decides the position of an event.
+/// The facts that decide the position of an event.
 #[derive(Clone, Copy)]
 pub(in crate::formats) struct Mark {
     pub time: u64,
-    /// The nemesis is none.
+    /// The client; `None` for the nemesis.
     pub client: Option<u64>,
     pub kind: Kind,
 }
@@ -45,10 +45,11 @@ impl Mark {
 pub(in crate::formats) struct EventLog<'a> {
     pub count: usize,
     pub mark_at: &'a dyn Fn(usize) -> Mark,
-    /// Whether some event of a client has no time.
+    /// True if some event of a client has no time.
     pub lacks_times: bool,
 }
 
+/// The order that was chosen for the events of a log.
 #[derive(Default)]
 pub(in crate::formats) struct Arrangement {
     /// The position in the file of each event. It is empty if the lines are in order.
@@ -69,7 +70,7 @@ impl Arrangement {
         self.processes.map(|(_, sessions)| sessions)
     }
 
-    /// Moves the events to their places, without a copy of them.
+    /// Moves the events to their positions in place, by following the cycles of the permutation.
     pub(in crate::formats) fn apply<T>(&self, events: &mut [T]) {
         let mut is_placed = vec![false; self.positions.len()];
         for first in 0..self.positions.len() {
@@ -85,6 +86,7 @@ impl Arrangement {
 }
 
 impl EventLog<'_> {
+    /// Decides the order of the events, and adds questions if the log leaves it open.
     pub(in crate::formats) fn arrange(
         &self,
         evidence: &Evidence,
@@ -100,6 +102,7 @@ impl EventLog<'_> {
             .marks()
             .filter(|it| it.client.is_some())
             .map(|it| it.time);
+        // Jepsen's index gives the order, unless logs seem to have been joined.
         if evidence.is_indexed && !is_declared {
             if !self.lacks_times && !times.is_sorted() && self.count_joins() > 0 {
                 let topic = "whether `index` counts the events as they happened (file), or the lines of joined logs (time)";
@@ -107,6 +110,7 @@ impl EventLog<'_> {
             }
             return arrangement;
         }
+        // Without usable times, only the lines give an order.
         if self.lacks_times || times.clone().all(|time| time == 0) {
             if evidence.has_several_files {
                 let topic = "whether each file began after the one before: they have no times";
@@ -118,6 +122,7 @@ impl EventLog<'_> {
             return arrangement;
         }
 
+        // Otherwise the times decide.
         let is_sorted = times.is_sorted();
         let step_back = if is_sorted {
             None
@@ -136,7 +141,7 @@ impl EventLog<'_> {
                 .sort_unstable_by_key(|at| ((self.mark_at)(*at as usize).time, *at));
         }
 
-        // Lines that are sorted by time are the cheapest guess.
+        // Without ties, sorting by time is enough. With ties, it is the cheapest guess.
         let has_ties = step_back.is_some()
             || self.has_ties(&arrangement.positions)
             || evidence.has_mixed_resolutions();
@@ -193,8 +198,8 @@ impl EventLog<'_> {
         }
     }
 
-    /// Whether each line may have been written before its client next read the clock. Only then can the
-    /// lines show a violation that the times hide: others were buffered.
+    /// Returns true if each line may have been written before its client next read the clock. Only
+    /// then can the lines show a violation that the times hide; otherwise they were buffered.
     fn may_be_written_at_once(&self) -> bool {
         let (mut latest, mut before_last_line) = (0, FxHashMap::default());
         self.marks().filter(|it| it.client.is_some()).all(|it| {
@@ -205,9 +210,9 @@ impl EventLog<'_> {
 
     /// Counts the places where a new log begins, by the client and the time of each event.
     ///
-    /// A file of one clock has none: published ones run back by up to a millisecond here and
-    /// there. Where logs were joined, every client stands in one of them, and the next log begins
-    /// far before the end of the one before.
+    /// A file from one clock has no such place, although published ones run back by up to a
+    /// millisecond here and there. Where logs were joined, every client appears in only one of
+    /// them, and the next log begins far before the end of the previous one.
     fn count_joins(&self) -> usize {
         let events = self
             .marks()
@@ -217,12 +222,13 @@ impl EventLog<'_> {
             last.insert(client, place);
         }
 
-        // The last place of the clients of the log that is read, and its times.
+        // For the current log: the last position of any of its clients, and its first and last
+        // times.
         let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
         let mut joined = 0;
         for (place, (client, time)) in events.enumerate() {
             let back = ended - time;
-            // Less is a clock that several threads read.
+            // A smaller step back comes from several threads that read one clock.
             if place > until && back > 0 && back >= (ended - begun) / 2 {
                 joined += 1;
                 (begun, ended) = (RawTime::MAX, 0);
@@ -242,6 +248,8 @@ impl EventLog<'_> {
         })
     }
 
+    /// Pairs the events into calls, and orders those like whole operations. Returns `None` if they
+    /// do not pair.
     fn arrange_as_calls(&self, evidence: &Evidence, history: &mut History) -> Option<Arrangement> {
         let (mut calls, ends) = self.pair_up()?;
         note_coarseness(&mut calls, history);
@@ -271,7 +279,8 @@ impl EventLog<'_> {
         })
     }
 
-    /// The calls, and at the position of each start that of its end.
+    /// Pairs the events into calls. Also returns, at the position of each start, the position of
+    /// its end.
     fn pair_up(&self) -> Option<(Vec<CallSpan>, Vec<u32>)> {
         let mut calls: Vec<CallSpan> = Vec::new();
         let mut ends = vec![0; self.count];
@@ -317,7 +326,7 @@ pub(crate) struct TieFinder {
 }
 
 impl TieFinder {
-    /// Takes the events in the order of their times.
+    /// Returns true if this event is such a start. Events must arrive in the order of their times.
     pub(crate) fn is_tie(&mut self, time: u64, client: u64, kind: Kind) -> bool {
         if time != self.time {
             *self = TieFinder {

@@ -15,13 +15,13 @@ pub(in crate::formats) type SessionMap = BTreeMap<u64, u64>;
 /// The processes of one session of a client. It has several if its calls may overlap.
 struct Session {
     first: u64,
-    /// The process of its latest call, after the end of that call.
+    /// The end of the session's latest call, and that call's process.
     latest: (u64, u64),
     others: BinaryHeap<Reverse<(u64, u64)>>,
 }
 
 impl Session {
-    /// A process that is idle when the call begins.
+    /// Takes a process that is idle when the call begins.
     fn take_idle(&mut self, call: &CallSpan) -> Option<u64> {
         let (end, process) = self.latest;
         if end < call.begin || end == call.begin && call.takes_turn {
@@ -41,7 +41,7 @@ impl Session {
 /// Replaces the client of each call with its process. The calls are sorted by their starts.
 pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMap {
     let mut numbers = Sessions::new(calls.iter().filter_map(|call| call.client));
-    // A client has none after an unknown outcome.
+    // A client's session is `None` after an unknown outcome.
     let mut sessions: FxHashMap<u64, Option<Session>> = FxHashMap::default();
     let mut resumed = 0;
 
@@ -80,7 +80,7 @@ pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMa
     numbers.later
 }
 
-/// Calls without a client get the first process that is idle.
+/// Gives each call without a client the lowest process that is idle.
 fn assign_unnamed(calls: &mut [CallSpan]) {
     let (mut idle, mut busy, mut next) = (BinaryHeap::new(), BinaryHeap::new(), 0);
     for call in calls.iter_mut().filter(|it| it.client.is_none()) {
@@ -104,11 +104,11 @@ fn sessions_note(count: usize) -> Option<String> {
     })
 }
 
-/// A client that goes on after an operation of unknown outcome begins a new session: the operation may
-/// still take effect.
+/// Numbers the processes of clients. A client that continues after an operation of unknown outcome
+/// begins a new session, because the operation may still take effect.
 pub(in crate::formats) struct Sessions {
     next: u64,
-    /// Under which number a client goes on, and whether it is to get another.
+    /// By client, its current process, and whether its next invocation needs a new one.
     current: FxHashMap<u64, (u64, bool)>,
     later: SessionMap,
 }
@@ -122,7 +122,7 @@ impl Sessions {
         }
     }
 
-    /// The process of a client's next event.
+    /// Returns the process of a client's next event.
     pub(in crate::formats) fn process_of(&mut self, client: u64, kind: Kind) -> u64 {
         let (process, is_over) = self.current.entry(client).or_insert((client, false));
         if kind != Kind::Invoke || !*is_over {

@@ -1,4 +1,5 @@
-//! Takes back the guessed order of calls with equal times, in a part of a history that is too long to be read again.
+//! Undoes the guessed order of calls with equal times, in a part of a history that is too long to
+//! be read again.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -8,8 +9,8 @@ use crate::objects::is_query;
 use crate::{Choice, Event, History, HistoryError, Kind, Outcome, Process};
 
 impl History {
-    /// The same calls as [`Ties::Proved`] orders them, if each process is known to be a session. The `favoured`
-    /// one keeps its order in every tick.
+    /// Returns the same calls as [`Ties::Proved`] orders them, if each process is known to be a
+    /// session. The `favoured` process keeps its order in every tick.
     ///
     /// # Errors
     ///
@@ -36,7 +37,8 @@ impl History {
             }
         }));
 
-        // The processes that this adds may have the numbers of some that were left out.
+        // Forget the sessions of higher processes that were left out, because new processes may
+        // reuse their numbers.
         let last = calls.iter().filter_map(|it| it.client).max();
         self.sessions.retain(|process, _| Some(*process) <= last);
         let evidence = Evidence {
@@ -77,8 +79,8 @@ impl History {
         Ok(self)
     }
 
-    /// The history in which each call that may repeat another line is optional. If that is invalid, the log is,
-    /// whether such lines are kept or dropped.
+    /// Returns a copy in which each call that may repeat another line is optional. If the copy is
+    /// invalid, so is the log, whether such lines are kept or dropped.
     pub fn with_optional_repeats(&self) -> Option<History> {
         let calls = self.operations().ok()?;
         let mut unused_process = calls.iter().map(|it| it.process).max()?;
@@ -121,7 +123,8 @@ impl History {
         Some(rest)
     }
 
-    /// Takes back the question about repeated lines, once it is known that no answer changes the verdict.
+    /// Withdraws the question about repeated lines, once it is known that no answer changes the
+    /// verdict.
     pub fn settle_repeated_lines(&mut self) {
         let keep = Choice::DropsRepeats(false);
         self.asked

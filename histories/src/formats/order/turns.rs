@@ -1,4 +1,6 @@
-//! The calls that only their session puts in order: one begins in the tick in which the other ends.
+//! Finds and orders *turns*. In a turn, a client ends one call and begins the next in the same tick
+//! of the clock, so only the session orders the two calls. A tick is *tied* if several clients take
+//! a turn in it.
 
 use std::collections::BTreeSet;
 
@@ -7,17 +9,18 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::Slack;
 use crate::formats::calls::CallSpan;
 
-/// Threads that share a name would have overlapped in one of so many calls that outlast their tick.
+/// The number of calls longer than a tick after which threads that share a name would have been
+/// seen to overlap.
 const CALLS_WITHOUT_OVERLAP: usize = 100;
 
 #[derive(Default)]
 pub(super) struct Turns {
-    /// By their times and clients.
+    /// The turns, sorted by time and client.
     turns: Vec<Turn>,
-    /// Whether a client had two calls open at once.
+    /// True if a client had two calls open at once.
     pub(super) has_overlaps: bool,
-    /// Whether some calls are shorter than a tick, or overlap by no more than rounding explains, and too
-    /// few are longer.
+    /// True if some calls are shorter than a tick, or overlap by no more than rounding explains,
+    /// and too few are longer.
     may_hide_overlaps: bool,
 }
 
@@ -38,12 +41,12 @@ impl Slack {
         }
     }
 
-    /// Whether a call may have taken no time at all.
+    /// Returns true if a call may have taken no time at all.
     pub(in crate::formats) fn hides(self, call: &CallSpan) -> bool {
         is_short(call, self)
     }
 
-    /// The times that show the order of a session. A computed one does not.
+    /// Returns the times that show the order of a session. A computed time does not.
     fn recorded_times(self, call: &CallSpan) -> (u64, u64) {
         match self {
             // A client may have given up at once, and begun its next call in the same tick.
@@ -55,7 +58,7 @@ impl Slack {
 }
 
 impl Turns {
-    /// Sorts the calls by their times, and equal ones by their lines.
+    /// Finds the turns. Sorts the calls by their times, and equal ones by their lines.
     pub(super) fn find(calls: &mut [CallSpan], slack: Slack) -> Turns {
         calls.sort_unstable_by_key(|it| (slack.recorded_times(it), it.place));
 
@@ -77,6 +80,7 @@ impl Turns {
                 continue;
             };
 
+            // An overlap beyond the slack is real, so several threads share this name.
             if end - call.begin > slack.width() {
                 shared_names.insert(client);
             } else if !last.is_open() || matches!(slack, Slack::OfBegins(_)) {
@@ -103,6 +107,7 @@ impl Turns {
         found.has_overlaps = !shared_names.is_empty();
         found.may_hide_overlaps &= visible_calls < CALLS_WITHOUT_OVERLAP;
         found.turns.retain(|it| !shared_names.contains(&it.client));
+        // If the lines are out of order, they cannot order calls with equal times.
         if are_lines_mixed {
             found
                 .turns
@@ -112,7 +117,7 @@ impl Turns {
         found
     }
 
-    /// Whether there are turns, and a reason to think that threads may share a name.
+    /// Returns true if there are turns, and a reason to think that threads may share a name.
     pub(super) fn may_be_of_threads(&self) -> bool {
         !self.turns.is_empty() && (self.has_overlaps || self.may_hide_overlaps)
     }
@@ -126,11 +131,12 @@ impl Turns {
         Vec::from_iter(clients)
     }
 
-    /// Puts the calls of each turn in order. In a tick with several clients, only those that `wins_tie`.
+    /// Puts the calls of each turn in order. In a tied tick, does so only for the clients that
+    /// `wins_tie` accepts.
     pub(super) fn apply(&self, calls: &mut [CallSpan], wins_tie: impl Fn(u64) -> bool) {
         for tick in self.ticks() {
             for turn in tick {
-                // The session takes the slack away.
+                // Within a session the calls cannot overlap, so remove the slack.
                 let ended = &mut calls[turn.ended as usize];
                 ended.end = Some(turn.time.max(ended.begin));
 
@@ -144,6 +150,7 @@ impl Turns {
     /// Ranks the turns of each tick by their lines. A client writes its line between its calls, so if all
     /// share one file, a correct system has an order that fits this guess.
     pub(super) fn follow_lines(&self, calls: &mut [CallSpan]) {
+        // If the lines are sorted by their starts, each was written when its call began.
         let are_written_at_starts = {
             let mut ticks = calls.chunk_by(|one, other| one.begin == other.begin);
             let mut latest = None;
@@ -173,7 +180,7 @@ impl Turns {
         }
     }
 
-    /// At least the number of ways in which the turns of different clients can follow each other.
+    /// Returns an upper bound on the number of ways to interleave the turns of different clients.
     pub(super) fn count_guesses(&self) -> usize {
         let ways = self.ticks().map(|tick| {
             by_client(tick)
@@ -183,7 +190,8 @@ impl Turns {
         ways.fold(1, usize::saturating_mul)
     }
 
-    /// Ranks the turns in one of these ways. Each digit of its number says whose turn is next.
+    /// Ranks the turns by the interleaving with this number. Each digit of the number says whose
+    /// turn is next.
     pub(super) fn interleave(&self, calls: &mut [CallSpan], mut number: usize) {
         for tick in self.ticks().filter(|tick| is_tied(tick)) {
             let mut waiting = Vec::from_iter(by_client(tick));

@@ -1,4 +1,5 @@
-//! What an operation was answered, whatever stands in the place of an answer.
+//! Extracts an operation's response (here called its *answer*) from whatever the file records: a
+//! plain value, a status word, an HTTP code, or an object around the value.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -17,56 +18,58 @@ use crate::objects::{canonical_name, is_known, is_query};
 use crate::synonyms::normalize;
 use crate::{Choice, Kind, Question, Value};
 
-/// An addition that answers the new value.
+/// The name of an addition that returns the new value.
 const ADD_AND_GET: &str = "add-and-get";
 
-/// In flags, the answers of swaps.
+/// The name by which flags refer to the responses of swaps.
 const SWAP_ANSWER: &str = "swap.answer";
 
-/// What all operations of a file show together of how their answers are meant.
+/// The conventions for responses that all operations of a file show together.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct AnswerRules {
-    /// The latest records change the meaning of an answer in an earlier batch.
+    /// True if the latest records change the meaning of a response in an earlier batch.
     has_revision: bool,
-    /// What was written are objects, or something else.
+    /// True if clients wrote objects. `writes_others` is true if they wrote other values.
     writes_objects: bool,
     writes_others: bool,
-    /// Answers of a cas have numbers other than 0 and 1.
+    /// True if the responses of a cas have numbers other than 0 and 1.
     has_cas_numbers: bool,
-    /// Whether the numbers that writes were answered with are HTTP's: then whether one of them is
-    /// good, which a revision that looks like them need not be.
+    /// Set if all numbers that writes returned are HTTP codes. True if one of them means success,
+    /// which need not hold for revisions that look like codes.
     speaks_http: Option<bool>,
-    /// Some read was answered with a number that is no status, so the others are values too.
+    /// True if some read returned a number that is not an HTTP code, so the other numbers are
+    /// values too.
     reads_answer_values: bool,
     pub(super) numbers: NumberMeanings,
-    /// Messages are polled with their offsets.
+    /// True if messages are polled with their offsets.
     has_offsets: bool,
 }
 
-/// Resolves answers by the rules that the records so far show.
+/// Resolves responses by the rules that the records so far show.
 #[derive(Default)]
 pub struct AnswerStyle {
     pub(super) rules: AnswerRules,
-    /// Texts that were written, where an answer may be one or say more.
+    /// The written texts that could be mistaken for a status.
     texts: HashSet<String>,
-    /// Answers that were taken for an outcome, since nobody had written them.
+    /// The responses that were taken for an outcome, because no client had written them.
     outcomes: HashSet<String>,
     number_answers: NumberAnswers,
-    /// Answers of a cas that say no, or yes, and whether one that says neither was resolved by them.
+    /// Whether some cas has returned no, and whether some has returned yes. `has_silent_cas` is
+    /// true if these two decided a cas that returned neither.
     cas_answers: [bool; 2],
     has_silent_cas: bool,
-    /// A write was answered with a number that is not one of HTTP's.
+    /// True if a write returned a number that is not an HTTP code.
     has_other_codes: bool,
 
-    /// A swap was answered with nil, and the user has not said whether that is the value before it.
+    /// True if a swap returned nil, and the user has not said whether that is the previous value.
     has_unclear_swap: bool,
-    /// Appends were answered with numbers that were not checked.
+    /// True if appends returned numbers that were not checked.
     pub(super) has_append_numbers: bool,
-    /// The parts of the last answer that were not checked.
+    /// The parts of the last response that were not checked.
     pub(super) ignored: IgnoredFields,
 }
 
-/// A successful call as another operation, whose specification checks its answer.
+/// A successful call, rewritten as another operation whose specification checks its response.
 pub(super) struct Restated {
     pub(super) f: &'static str,
     pub(super) argument: Value,
@@ -84,7 +87,7 @@ impl Restated {
     }
 }
 
-/// Whether a text may be a word or a sentence about how it ended; most values are none.
+/// Returns true if a text may be a word or a sentence about an outcome. Most values are not.
 fn may_be_status(text: &str) -> bool {
     text.len() <= 1 << 10
         && (is_nothing(text)
@@ -92,7 +95,8 @@ fn may_be_status(text: &str) -> bool {
             || !text.bytes().any(|byte| byte.is_ascii_digit()))
 }
 
-/// A text at the end of an update only repeats its argument, so it counts only if `is_answer`.
+/// Returns true if a value may carry an outcome. A text in an update's completion only repeats its
+/// argument, so a text counts only if `is_answer`.
 fn may_hold_status(value: &Value, is_answer: bool) -> bool {
     match value {
         Value::Text(text) => is_answer && may_be_status(text),
@@ -100,7 +104,8 @@ fn may_hold_status(value: &Value, is_answer: bool) -> bool {
     }
 }
 
-/// Whether an operation that writes nothing has an empty text for its value, as Go prints an unset field.
+/// Returns true if an operation that writes nothing has an empty text for its value, as Go prints
+/// an unset field.
 fn has_unused_value(record: &OpRecord) -> bool {
     record.value.as_ref().and_then(Value::as_text) == Some("")
         && (is_query(&record.f) || canonical_name(&["delete"], &record.f).is_some())
@@ -120,7 +125,7 @@ fn is_write(f: &str) -> bool {
     )
 }
 
-/// Whether an answer of no to this can only mean that it was not done.
+/// Returns true if a response of no to `f` can only mean that it had no effect.
 fn may_be_refused(f: &str) -> bool {
     matches!(
         f,
@@ -136,7 +141,7 @@ pub(super) fn is_lock(f: &str) -> bool {
     matches!(f, "acquire" | "lock" | "trylock" | "try_lock" | "renew")
 }
 
-/// Whether a text is one word, and no name or number of something.
+/// Returns true if a text consists of words only, and so is not an id or a number.
 fn is_word(text: &str) -> bool {
     let is_part = |byte: u8| byte.is_ascii_alphabetic() || b"_- ".contains(&byte);
     text.len() > 1 && text.bytes().all(is_part)
@@ -169,7 +174,7 @@ impl PendingAnswer {
 }
 
 impl AnswerStyle {
-    /// Adapts the rules to more records.
+    /// Updates the rules with more records.
     pub(super) fn observe(&mut self, pairs: &PairedRecords, meanings: &Meanings) {
         self.rules.numbers = self.number_answers.observe(pairs, meanings);
         for record in pairs.records.iter().filter(|it| !it.is_nemesis()) {
@@ -214,6 +219,7 @@ impl AnswerStyle {
         }
     }
 
+    /// Records the fields of a response that are not checked, except for harmless ones.
     fn ignore(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
         for (name, value) in fields {
             if !Field::named(&name).is_some_and(|it| it.is_inert() || it == Field::Index) {
@@ -241,18 +247,19 @@ impl AnswerStyle {
         }
     }
 
-    /// The operation that checks the answer of a successful call, if its own does not.
+    /// Rewrites a successful call as another operation, if only that one checks its response.
     pub(super) fn restate(
         &mut self,
         it: &PendingAnswer,
         answer: &Value,
         words: &Vocabulary,
     ) -> Option<Restated> {
+        // A delete that returns the removed value is a cas from that value to nil.
         if self.rules.numbers.is_removed_value(it) {
             return Some(Restated::cas(answer.clone(), Value::Null));
         }
 
-        // To a specification, a swap that answers nil has an unknown result.
+        // To a specification, a swap that returns nil has an unknown result.
         if it.f == "swap" && *answer == Value::Null {
             let meaning = words.meanings.field(SWAP_ANSWER);
             self.has_unclear_swap |= meaning.is_none();
@@ -271,7 +278,7 @@ impl AnswerStyle {
         })
     }
 
-    /// The questions about answers that say the same every time, or nothing.
+    /// Returns the questions about responses that say the same every time, or nothing.
     pub(in crate::formats) fn questions(&self) -> Vec<Question> {
         let mut questions = Vec::from_iter(self.number_answers.question());
         if self.has_unclear_swap {
@@ -283,7 +290,8 @@ impl AnswerStyle {
         questions
     }
 
-    /// What an operation was answered; `outcome` is what became of it, which the answer may say.
+    /// Returns the response of an operation, as its specification expects it. Updates `outcome` if
+    /// the response reveals another one.
     pub(super) fn resolve_answer(
         &mut self,
         it: &PendingAnswer,
@@ -293,7 +301,7 @@ impl AnswerStyle {
     ) -> ParseResult<Value> {
         let argument = it.argument.as_ref().unwrap_or(&Value::Null);
         let f = in_small_letters(&it.f);
-        // A read may have its value beside how it ended.
+        // A read's response may be only a status, with its value in another field.
         if it.is_read
             && it.is_whole
             && *outcome == Kind::Ok
@@ -305,6 +313,7 @@ impl AnswerStyle {
         }
         // In Maelstrom, an id may be any value.
         let is_id = it.is_certain && f == "generate";
+        // The response of a call that seems successful may still report a failure.
         if !is_id && let (Some(given), Kind::Ok) = (&mut answer, *outcome) {
             if !it.is_read
                 && it.is_whole
@@ -330,7 +339,7 @@ impl AnswerStyle {
                 }
             }
         }
-        // What a full queue or an empty account refuses has not happened.
+        // A call that a full queue or an empty account refuses has no effect.
         let is_refused = match &answer {
             Some(Value::Bool(is_done)) => !is_done,
             Some(Value::Text(word)) => is_no(word) && word != "0",
@@ -343,7 +352,7 @@ impl AnswerStyle {
             let whole = it.is_whole.then(|| argument.clone());
             return Ok(whole.or(answer).unwrap_or_default());
         }
-        // Jepsen's ends say what was done once more, or what the object's operation answers.
+        // A completion in Jepsen's style repeats the argument, or holds the operation's own result.
         let is_its_own = |answer: &Value| {
             matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
         };
@@ -370,7 +379,7 @@ impl AnswerStyle {
         }
     }
 
-    /// What became of an operation by its answer, of which the value alone is left.
+    /// Returns the outcome that a response reports, and reduces the response to its bare value.
     fn unwrap_answer(
         &mut self,
         f: &str,
@@ -392,6 +401,7 @@ impl AnswerStyle {
                 Meaning::Outcome(kind) => return Ok(kind),
                 _ => return Ok(Kind::Fail),
             }
+            // Plain values were written, so a read's object must hold its value in some field.
             let may_be_there = |it: &WrappedAnswer| it.name.is_none() && !it.others.is_empty();
             let is_read = matches!(f, "read" | "get") && self.rules.writes_others;
             if is_read && wrapped.as_ref().is_none_or(may_be_there) {
@@ -405,7 +415,8 @@ impl AnswerStyle {
             let Some(mut wrapped) = wrapped else {
                 return Ok(Kind::Ok);
             };
-            // `{"swapped":true}` is the whole answer of a cas, whatever unused fields stand beside it.
+            // `{"swapped":true}` is the whole response of a cas, whatever unused fields come with
+            // it.
             let has_value = match &wrapped.value {
                 Value::Int(0) => !self.rules.numbers.is_zero_no_answer,
                 other => !is_zero(Some(other)),
@@ -428,6 +439,7 @@ impl AnswerStyle {
         let Value::Text(text) = answer else {
             return Ok(Kind::Ok);
         };
+        // A text that some client wrote is a value.
         if !may_be_status(text) || self.texts.contains(text) {
             return Ok(Kind::Ok);
         }
@@ -436,7 +448,7 @@ impl AnswerStyle {
                 *answer = Value::Null;
                 Kind::Ok
             }
-            // A flag that is off, say.
+            // A plain no may be a value, such as a flag that is off.
             (Meaning::Wrong(Kind::Fail), _) if is_no(text) => Kind::Ok,
             (Meaning::Outcome(kind) | Meaning::Wrong(kind), _) => kind,
             (Meaning::Absent, false) => Kind::Fail,
@@ -452,7 +464,8 @@ impl AnswerStyle {
         meaning
     }
 
-    /// How a read ended whose answer says that, and no value; what may be one stands beside it.
+    /// Returns the outcome of a read whose response is only a status. `beside` is the other field,
+    /// which may hold the value.
     fn read_outcome(
         &mut self,
         answer: &Value,
@@ -482,7 +495,7 @@ impl AnswerStyle {
         }
     }
 
-    /// What is told of something that was done, and answered in some way.
+    /// Returns the result to record for a successful update that has a response.
     fn write_result(
         &mut self,
         f: &str,
@@ -506,7 +519,7 @@ impl AnswerStyle {
             ("add-and-get" | "get-and-add", Value::Int(_)) | ("count", _) => answer,
             ("add-and-get" | "get-and-add", _) => Value::Null,
             (_, Value::Int(_)) if is_sum || is_offset || is_lock(f) => answer,
-            // Of a queue it is what was first, and of a swap what was there before.
+            // A queue's `remove` returns its first element, and a swap the previous value.
             ("remove", _) if *argument == Value::Null => answer,
             ("swap", _) => answer,
             (_, Value::Text(word)) if is_lock(f) && is_no(word) => Value::Bool(false),
@@ -516,7 +529,7 @@ impl AnswerStyle {
             }
             _ if !is_known(f) => answer,
             (_, Value::Bool(_) | Value::List(_)) => answer,
-            // What a write did is what it was asked to do, whatever was answered.
+            // A write's result is its argument, whatever the response was.
             _ if answer == *argument || matches!(meaning, Some(Meaning::Outcome(_))) => {
                 argument.clone()
             }
@@ -533,7 +546,7 @@ impl AnswerStyle {
         })
     }
 
-    /// Whether a cas found its old value.
+    /// Returns true if a cas found its old value.
     fn has_swapped(
         &mut self,
         it: &PendingAnswer,
@@ -545,14 +558,14 @@ impl AnswerStyle {
         let pair = it.argument.as_ref().and_then(Value::as_list);
         let is_in_pair = pair.is_some_and(|pair| pair.contains(&answer));
         Ok(match (&answer, parse_bool(&answer)) {
-            // Nothing is the other of the two.
+            // If the file only ever shows one of yes and no, a missing response means the other.
             (Value::Null, _) if self.cas_answers[0] != self.cas_answers[1] => self.cas_answers[0],
             (Value::Null, _) if !is_given => true,
             (Value::Int(_), Some(truth)) if !self.rules.has_cas_numbers => truth,
             (Value::Int(_) | Value::Text(_), _) if is_in_pair => true,
             (Value::Null | Value::Int(_), _) => return it.ask_meaning("cas", &answer),
             (_, Some(truth)) => truth,
-            // What a cas did, written once more.
+            // The response repeats the argument.
             (Value::List(_), None) => true,
             _ if words.classify(&answer.to_text()) == Meaning::Outcome(Kind::Ok) => true,
             _ => return it.ask_meaning("cas", &answer),
@@ -560,15 +573,16 @@ impl AnswerStyle {
     }
 }
 
-/// The value in an answer such as `{"ok":true,"value":1}`, which is nil if that has only an outcome.
+/// Returns the value in a response such as `{"ok":true,"value":1}`; nil if the response has only an
+/// outcome.
 pub(super) fn wrapped_value(answer: &Value, f: &str) -> Option<Value> {
     Some(WrappedAnswer::parse(answer.as_map()?, f)?.value)
 }
 
-/// An answer that stood in an object.
+/// The parts of a response that is an object.
 #[derive(Default)]
 struct WrappedAnswer {
-    /// The field that it stood in.
+    /// The field that holds the value.
     name: Option<String>,
     value: Value,
     statuses: Vec<StatusField>,
@@ -576,14 +590,14 @@ struct WrappedAnswer {
 }
 
 impl WrappedAnswer {
-    /// What an object answers, if it is one that says so by the names of its fields. One struct may
-    /// serve all operations, so only those about `f` count.
+    /// Parses an object, if the names of its fields show that it wraps a response. One struct may
+    /// serve all operations, so only the fields about `f` count.
     fn parse(fields: &BTreeMap<String, Value>, f: &str) -> Option<WrappedAnswer> {
         let mut wrapped = WrappedAnswer::default();
         for (name, value) in fields {
             let plain = normalize(name);
             let role = Field::named(name);
-            // As Rust writes a result.
+            // Rust writes a result as `{"Ok": value}` or `{"Some": value}`.
             let is_rusts = matches!(&**name, "Ok" | "Some") || !matches!(value, Value::Bool(_));
             let is_result = matches!(&*plain, "ok" | "some") && is_rusts && fields.len() == 1;
             let is_value = matches!(&*plain, "data" | "payload" | "body" | "content")
@@ -598,7 +612,7 @@ impl WrappedAnswer {
                     (wrapped.name, wrapped.value) = (Some(name.clone()), value.clone());
                 }
                 (Some(Field::Status(kind)), _) => add_status(kind, value.clone()),
-                // `type` says how it ended, or what kind of value it is.
+                // `type` gives the outcome, or the type of the value.
                 (Some(Field::Type), Value::Text(word)) => {
                     match Vocabulary::default().classify(word) {
                         Meaning::Unknown => {}

@@ -1,4 +1,5 @@
-//! Queues and stacks whose recorder prints 0 or `""` for an empty one, as Go does for a value that is not set.
+//! Handles queues and stacks whose recorder prints 0 or `""` when they are empty, as Go does for a
+//! value that is not set.
 
 use super::is_zero;
 use super::notation::{is_update, returned_value};
@@ -8,7 +9,8 @@ use crate::{History, Kind, Value};
 
 const TAKES: &[&str] = &["dequeue", "pop", "poll", "peek"];
 
-/// Reads such a zero as nil, if nobody has added it, and no call says in another way that it found nothing.
+/// Reads such a zero as nil, if no client added that value, and no call says in another way that it
+/// found nothing.
 pub(in crate::formats) fn fill_nil(records: &mut [OpRecord], history: &mut History) {
     let is_take = |it: &OpRecord| canonical_name(TAKES, &it.f).is_some();
     let has_zero =

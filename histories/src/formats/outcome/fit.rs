@@ -1,4 +1,4 @@
-//! Holds the outcomes of a file, as they were read, against what is true of every recording: some writes
+//! Checks that the outcomes, as they were read, are plausible. In every recording some writes
 //! succeed, some reads find nothing, and the values of failed writes are not read throughout.
 //!
 //! A word whose usual meaning does not fit leads to a question about that word in that operation.
@@ -14,10 +14,11 @@ use super::status_words::is_no;
 use crate::formats::fields::{is_cas, micro_name};
 use crate::{Choice, Kind, Question, Value};
 
-/// The values of so many calls are compared, which is enough to show a habit.
+/// The number of calls whose values are compared, which is enough to show a pattern.
 const CALLS_COMPARED_MAX: usize = 1 << 16;
 
-/// Fewer values of failed writes that were read are a finding, and no habit.
+/// The number of values of failed writes that must be read to show a pattern. Fewer are a real
+/// violation.
 const SEEN_MIN: usize = 3;
 
 #[derive(Default)]
@@ -37,7 +38,7 @@ pub(in crate::formats) struct OutcomeFit {
 struct Operation {
     is_read: bool,
     has_success: bool,
-    /// The calls that failed by each word.
+    /// The failed calls, by the word that made them fail.
     refusals: BTreeMap<String, Refusals>,
 }
 
@@ -47,12 +48,12 @@ struct Refusals {
     values: FxHashSet<u64>,
 }
 
-/// How a call has ended.
+/// The outcome and the response of a call.
 pub(super) struct Ending<'a> {
     pub(super) key: Option<&'a Value>,
     pub(super) outcome: Kind,
     pub(super) answer: &'a Value,
-    /// The word by whose usual meaning it has failed.
+    /// The word whose usual meaning made the call fail.
     pub(super) refusal: Option<String>,
 }
 
@@ -129,12 +130,13 @@ impl OutcomeFit {
         questions
     }
 
-    /// Whether some cas has succeeded, but no read has returned the value of any.
+    /// Returns true if some cas has succeeded, but no read has returned the value of any.
     pub(in crate::formats) fn are_swaps_unseen(&self) -> bool {
         !self.swapped_in.is_empty() && self.swapped_in.is_disjoint(&self.read)
     }
 
-    /// Whether `false` may be how reads say that there was no value, as in Go's `value, ok := m[key]`.
+    /// Returns true if `false` may be how reads say that there was no value, as in Go's
+    /// `value, ok := m[key]`.
     fn lacks_misses(&self) -> bool {
         let writes = self
             .operations
@@ -144,7 +146,8 @@ impl OutcomeFit {
         !self.has_miss && !refusals.any(|word| is_no(word))
     }
 
-    /// A cas or a lock may well be refused every time, and so may a single call.
+    /// Returns true if it is suspicious that an operation never succeeds. A cas or a lock may well
+    /// be refused every time, and so may a single call.
     fn never_succeeds(&self, f: &str, operation: &Operation, refusals: &Refusals) -> bool {
         let may_be_refused = operation.is_read || is_cas(f) || is_lock(&f.to_lowercase());
         let mut updates = self.operations.values().filter(|it| !it.is_read);
@@ -152,12 +155,14 @@ impl OutcomeFit {
         !may_be_refused && !operation.has_success && (refusals.count > 1 || is_alone)
     }
 
-    /// Whether their values were read at least half as often as those of successful writes.
+    /// Returns true if the values of failed writes were read at least half as often as those of
+    /// successful writes.
     fn are_read_throughout(&self, refusals: &Refusals) -> bool {
         let is_own = |it: &&u64| !self.written.contains(it) && !self.maybe_written.contains(it);
         let own = Vec::from_iter(refusals.values.iter().filter(is_own));
         let seen = own.iter().filter(|it| self.read.contains(it)).count();
         let seen_of_others = self.written.intersection(&self.read).count();
+        // Compare the two rates without a division.
         seen >= SEEN_MIN && 2 * seen * self.written.len() >= seen_of_others * own.len()
     }
 }

@@ -1,6 +1,8 @@
-//! Fractions that a store prints with other zeros at their end than its client wrote, such as 1.50 for 1.5.
+//! Matches up fractions that a store prints with other trailing zeros than its client wrote, such
+//! as 1.50 for 1.5.
 //!
-//! They stay texts, because `1.1` and `1.10` may well be the first and the tenth value of client 1.
+//! Fractions stay texts, because `1.1` and `1.10` may well be the first and the tenth value of
+//! client 1.
 
 use std::collections::{HashMap, HashSet};
 
@@ -8,7 +10,7 @@ use super::notation::{is_update, returned_value};
 use crate::Value;
 use crate::formats::fields::{OpRecord, is_cas};
 
-/// How the fractions of writes and of reads are printed.
+/// The styles in which writes and reads print their fractions.
 #[derive(Default)]
 pub(in crate::formats) struct FractionHabits {
     of_writes: Habit,
@@ -30,7 +32,7 @@ impl FractionHabits {
             .for_each(|it| self.of_reads.observe(it));
     }
 
-    /// Whether [`respell`] may change an answer.
+    /// Returns true if [`respell`] may change a response.
     pub(in crate::formats) fn differ(&self) -> bool {
         self.of_reads != Habit::default() && self.of_reads != self.of_writes
     }
@@ -44,7 +46,8 @@ impl Habit {
     }
 }
 
-/// Spells each answer as the one equal fraction that was written, unless it was written as it is.
+/// Gives each fraction in a response the spelling of the equal written fraction, if there is
+/// exactly one.
 pub(in crate::formats) fn respell(records: &mut [OpRecord]) {
     let mut habits = FractionHabits::default();
     habits.observe(records);
@@ -84,7 +87,7 @@ pub(in crate::formats) fn respell(records: &mut [OpRecord]) {
     }
 }
 
-/// Of a cas, that is its new value.
+/// Returns the fractions that updates wrote; for a cas, its new value.
 fn written_fractions(records: &[OpRecord]) -> impl Iterator<Item = &str> {
     let values = records.iter().filter(is_update).flat_map(|it| &it.value);
     let values = values.map(|it| it.as_list().and_then(<[_]>::last).unwrap_or(it));

@@ -1,4 +1,5 @@
-//! Outcomes that the user gives to some calls only: `--outcome NAME:VALUE=fail`.
+//! Applies *marks*: outcomes that the user gives to some calls only, as in
+//! `--outcome NAME:VALUE=fail`.
 //!
 //! NAME is a field that has this value, or an operation that ended with this word. VALUE may be `*`.
 
@@ -14,22 +15,23 @@ use crate::{Kind, Value};
 
 const ANY: &str = "*";
 
-/// A known field of a record that some mark may be about. Both texts are in small letters, as marks are.
+/// A known field of a record that some mark may be about. Both texts are in lower case, as marks
+/// are.
 #[derive(Clone, Debug)]
 pub(in crate::formats) struct WrittenWord {
     field: String,
     word: String,
-    /// Whether such a field says how a call ended.
+    /// True if the field says how a call ended.
     is_outcome: bool,
 }
 
-/// What marks need of a record as it was written.
+/// The parts of a record's original spelling that marks need.
 #[derive(Clone, Debug, Default)]
 pub(in crate::formats) struct Marked {
     /// The file's name for its operation.
     operation: Option<String>,
     words: Vec<WrittenWord>,
-    /// Whether a mark has given it its outcome.
+    /// True if a mark has given the record its outcome.
     pub(super) has_outcome: bool,
     /// The word that has this outcome in this call, whatever it means in others.
     pub(super) meaning: Option<(String, Kind)>,
@@ -45,7 +47,7 @@ pub(in crate::formats) struct MarkUsage {
 }
 
 impl Marked {
-    /// `None` if the user has given no marks.
+    /// Collects the words of a row that marks may match; `None` if the user has given no marks.
     pub(in crate::formats) fn of_row(
         row: &RawRow,
         names: &[String],
@@ -81,7 +83,8 @@ impl Marked {
         if role == Some(Field::Op) {
             self.operation.get_or_insert_with(|| word.clone());
         }
-        // A field with a value may be left over on some calls, and then stands for those alone.
+        // `FIELD:*` does not apply to fields that hold values here. Such a field may be ignored on
+        // some calls, and then marks only those.
         let takes_any = says_outcome
             || matches!(
                 role,
@@ -113,6 +116,7 @@ impl Meanings {
             usage.observe(both[0], &operations);
 
             let of_word = self.mark_of_word(both, &operations);
+            // A mark on an ignored field wins, then one on a word, then one on the whole operation.
             let kind = self.mark_of_ignored(both);
             let kind = kind.or(of_word.map(|(_, kind)| kind));
             let kind = kind.or_else(|| operations.iter().find_map(|it| self.mark(it, ANY)));
@@ -154,7 +158,7 @@ impl Meanings {
     }
 }
 
-/// The file's name for the operation of these records, and ours.
+/// Returns the file's name for the operation of these records, and Tribunal's.
 fn operations_of(both: [&OpRecord; 2]) -> Vec<String> {
     let mut names = Vec::new();
     for record in both.into_iter().filter(|it| !it.is_nemesis()) {
@@ -180,8 +184,8 @@ impl MarkUsage {
         }
     }
 
-    /// Refuses a mark whose NAME is nothing in this file, if its VALUE is an outcome there. Returns warnings about
-    /// other such marks, which may be meant for other files.
+    /// Refuses a mark whose NAME does not occur in this file, if its VALUE is an outcome there.
+    /// Returns warnings about other such marks, which may be meant for other files.
     pub(in crate::formats) fn check(&self, meanings: &Meanings) -> ParseResult<Vec<String>> {
         let mut warnings = Vec::new();
         for (name, word) in meanings.marks.keys().filter_map(|it| it.split_once(':')) {

@@ -1,4 +1,4 @@
-//! Answers in another notation than the values that were written, such as base64.
+//! Decodes responses that are in another notation than the written values, such as base64.
 //!
 //! A single read that returns a value as it was written shows that the notation is the same.
 //!
@@ -18,7 +18,7 @@ use crate::formats::fields::{OpRecord, is_cas, is_transaction};
 use crate::objects::{CAS_REGISTER, canonical_name, is_query};
 use crate::{History, Kind, Question, Value};
 
-/// Finds the bytes in an answer.
+/// A function that extracts the bytes from a response.
 type Decoder = fn(&Value) -> Option<Vec<u8>>;
 
 const NOTATIONS: [(&str, Decoder); 5] = [
@@ -47,7 +47,7 @@ const NOTATIONS: [(&str, Decoder); 5] = [
 /// The values that clients wrote.
 struct WrittenValues<'a> {
     values: HashSet<&'a Value>,
-    /// The fields of those that are objects.
+    /// The fields of the written objects.
     fields: HashSet<&'a String>,
     are_numbers: bool,
 }
@@ -67,16 +67,18 @@ impl<'a> WrittenValues<'a> {
         }
     }
 
-    /// Whether a notation turns an answer into a value that may have been written.
+    /// Returns true if a notation turns a response into a value that may have been written.
     fn fits(&self, answer: &Value, (name, decoder): (&str, Decoder)) -> bool {
         match self.decode(answer, decoder) {
             Value::Int(_) if name == "text" && self.are_numbers => answer.as_text().is_some(),
-            // Any number has digits.
+            // Any number can be read as hexadecimal digits, so a match between numbers shows
+            // nothing.
             decoded => self.explain(&decoded) && (!self.are_numbers || answer.as_u64().is_none()),
         }
     }
 
-    /// An answer that suggests an unknown notation. A single wrong value of the right type does not.
+    /// Finds a response that suggests an unknown notation. A single wrong value of the right type
+    /// does not.
     fn find_strange<'b>(&self, answers: &[&'b Value]) -> Option<&'b Value> {
         let mut different: BTreeSet<&Value> = answers.iter().copied().collect();
         different.remove(&Value::List(Vec::new()));
@@ -85,14 +87,14 @@ impl<'a> WrittenValues<'a> {
         (!different.is_empty() || !self.values.iter().any(is_alike)).then_some(first)
     }
 
-    /// Whether an answer was written, or has a part that was.
+    /// Returns true if a response was written, or has a part that was.
     fn explain(&self, answer: &Value) -> bool {
         let fields = answer.as_map().into_iter().flat_map(|it| it.values());
         let mut parts = fields.chain(answer.as_list().unwrap_or_default());
         self.values.contains(answer) || parts.any(|it| self.explain(it))
     }
 
-    /// An answer, or its elements, in the notation of the writes.
+    /// Converts a response, or its elements, to the notation of the writes.
     fn decode(&self, answer: &Value, decoder: Decoder) -> Value {
         let text = decoder(answer).and_then(|bytes| String::from_utf8(bytes).ok());
         let text = text.filter(|_| answer.as_list() != Some(&[]));
@@ -105,7 +107,8 @@ impl<'a> WrittenValues<'a> {
             (None, other) => other.clone(),
         };
         match decoded {
-            // The server added the others, but a flag such as `deleted` may say that there is no value.
+            // Drop the fields that the server added. Keep true flags: `deleted`, for one, may say
+            // that there is no value.
             Value::Map(mut all) if !self.fields.is_empty() => {
                 all.retain(|name, it| self.fields.contains(name) || *it == Value::Bool(true));
                 Value::Map(all)
@@ -119,7 +122,8 @@ pub(super) fn is_update(record: &&OpRecord) -> bool {
     record.part != End && !record.is_nemesis() && !is_query(&record.f)
 }
 
-/// Whether some read returned a value as it was written, so that no answer needs to be decoded.
+/// Returns true if some read returned a value as it was written, so that no response needs to be
+/// decoded.
 pub fn has_written_answer(records: &[OpRecord]) -> bool {
     let written = WrittenValues::new(records.iter().filter(is_update));
     records
@@ -128,13 +132,13 @@ pub fn has_written_answer(records: &[OpRecord]) -> bool {
         .any(|answer| written.explain(answer))
 }
 
-/// Decodes the answers if none is a written value. If no notation explains them, a
-/// violation proves nothing, except in Jepsen's terms: its checkers compare values as they are.
+/// Decodes the responses if none is a written value. If no notation explains them, a violation
+/// proves nothing, except in Jepsen's terms: its checkers compare values as they are.
 pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut History) {
     let updates = || records.iter().filter(is_update);
     let is_called = |it: &OpRecord, f: &str| it.f.eq_ignore_ascii_case(f);
     let has = |names: &[&str]| updates().any(|it| names.iter().any(|f| is_called(it, f)));
-    // The answers of transactions repeat their steps, so none is ever a written value.
+    // The responses of transactions repeat their steps, so none is ever a written value.
     let has_steps = |it: &OpRecord| it.value.as_ref().is_some_and(is_transaction);
     if updates().next().is_none() || has(&["transfer", "txn"]) || updates().any(has_steps) {
         return;
@@ -147,7 +151,7 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
 
     let written = WrittenValues::new(updates());
     let answers: Vec<&Value> = records.iter().filter_map(returned_value).collect();
-    // One element each may be the rows of a query, and not a set.
+    // Lists of one element each may be the rows of a query, and not a set.
     let is_row = |it: &&Value| matches!(it.as_list(), Some([_])) && !written.values.contains(it);
     let are_rows =
         has(&["write", "set", "update"]) && answers.len() > 1 && answers.iter().all(is_row);
@@ -183,7 +187,8 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
     }
 }
 
-/// Looks each name up once, because a history has millions of updates and a few names.
+/// Returns true if all updates are those of a register. Looks each name up once, because a history
+/// has millions of updates and a few names.
 fn are_register_updates<'a>(updates: impl Iterator<Item = &'a OpRecord>) -> bool {
     let mut names = BTreeSet::new();
     names.extend(updates.map(|update| update.f.as_str()));

@@ -1,8 +1,8 @@
-//! The answers of additions and removals.
+//! Decides what the responses of additions and removals mean.
 //!
-//! One answer does not show its meaning: 4 may be the new value of a counter, or repeat the amount.
-//! All answers of a file together show it. If they do not, they count as a field `F.answer`, and the
-//! user can have them checked with `--field F.answer=result`.
+//! One response does not show its meaning: 4 may be the new value of a counter, or repeat the
+//! amount. All responses of a file together usually show it. If they do not, they count as a field
+//! `F.answer`, and the user can have them checked with `--field F.answer=result`.
 //!
 //! If all responses of additions repeat the amount, or all are 0 or 200, they only acknowledge the operation.
 //! So do those of deletes, if all are `true` or HTTP status codes.
@@ -18,30 +18,31 @@ use crate::formats::pairs::PairedRecords;
 use crate::objects::{canonical_name, is_query};
 use crate::{Choice, Kind, Question, Value};
 
-/// What the answers of additions and removals mean in a file.
+/// The meaning of the responses of additions and removals in a file.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct NumberMeanings {
-    /// Increments and decrements answer the new value.
+    /// True if increments and decrements return the new value.
     has_counts: bool,
-    /// So does `add`.
+    /// True if `add` returns the new value.
     has_sums: bool,
-    /// No answer of `add` can be a new value. Answers of 0 and 1 can, although `has_sums` is false.
+    /// True if no response of `add` can be a new value. Responses of 0 and 1 can, although
+    /// `has_sums` is false.
     pub(super) repeats_amounts: bool,
-    /// Removals answer whether there was something to remove.
+    /// True if removals return whether there was something to remove.
     has_removal_counts: bool,
-    /// They answer the value that they removed.
+    /// True if removals return the value that they removed.
     has_removed_values: bool,
-    /// Writes answer 0, so that is a status, or a field that they leave unset.
+    /// True if writes return 0, so that 0 is a status, or a field that they leave unset.
     pub(super) is_zero_no_answer: bool,
-    /// The user has said that their answers mean nothing.
+    /// True if the user has said that the responses of removals mean nothing.
     ignores_removals: bool,
 }
 
-/// The answers that one kind of operation got.
+/// The responses that one kind of operation got.
 #[derive(Default)]
 struct Answers {
     values: BTreeSet<Value>,
-    /// The user has asked to check them.
+    /// True if the user has asked to check these responses.
     are_results: bool,
     are_ignored: bool,
     count: usize,
@@ -62,7 +63,7 @@ impl Answers {
         self.values.iter().all(is)
     }
 
-    /// Whether they may be HTTP's codes. A counter that passes 200 looks the same.
+    /// Returns true if the responses may be HTTP codes. A counter that passes 200 looks the same.
     fn may_be_statuses(&self) -> bool {
         let is_success = |answer: &Value| matches!(answer, Value::Int(200..300));
         self.values.iter().any(is_success) && self.all(is_http_code)
@@ -73,13 +74,14 @@ impl Answers {
         self.are_results || !may_be_unset && !self.may_be_statuses()
     }
 
-    /// Whether they are 1 and 0, or true and false. `true` alone only acknowledges.
+    /// Returns true if the responses are 1 and 0, or true and false. If all are `true`, they only
+    /// acknowledge.
     fn are_yes_or_no(&self) -> bool {
         self.all(is_yes_or_no) && !self.all(|answer| *answer == Value::Bool(true))
     }
 }
 
-/// The answers so far that show these meanings.
+/// The responses so far, from which the meanings are inferred.
 #[derive(Default)]
 pub(super) struct NumberAnswers {
     counts: Answers,
@@ -91,7 +93,7 @@ pub(super) struct NumberAnswers {
 }
 
 impl NumberAnswers {
-    /// Adds the answers of more records, and returns the meanings that all show together.
+    /// Adds the responses of more records, and returns the meanings that all show together.
     pub(super) fn observe(&mut self, pairs: &PairedRecords, meanings: &Meanings) -> NumberMeanings {
         let NumberAnswers {
             counts,
@@ -121,9 +123,9 @@ impl NumberAnswers {
             }
         }
 
-        // A set answers how many elements are new.
+        // A set's `add` returns the number of new elements.
         let may_count_elements = sums.are_yes_or_no() && !sums.are_results;
-        // Then 0 is a status, as it is for a process.
+        // If writes return 0, then 0 is a status, like a process's exit code.
         let are_statuses = *writes_answer_zero && !removals.all(|it| matches!(it, Value::Bool(_)));
         let count_keys = removals.are_yes_or_no() && !are_statuses;
         let is_written = |call: &OpRecord| {
@@ -145,7 +147,8 @@ impl NumberAnswers {
         }
     }
 
-    /// If no delete has ever found its key, its answer may be a field that only other operations set.
+    /// Asks about the response of deletes if none has ever found its key. It may be a field that
+    /// only other operations set.
     pub(super) fn question(&self) -> Option<Question> {
         let (delete, removals) = (self.delete.as_ref()?, &self.removals);
         let is_no = |it: &Value| matches!(it, Value::Bool(false) | Value::Int(0));
@@ -164,12 +167,12 @@ impl NumberAnswers {
 }
 
 impl NumberMeanings {
-    /// Whether a number that `f` answers is the new value of its counter.
+    /// Returns true if a number that `f` returns is the new value of its counter.
     pub(super) fn is_new_value(&self, f: &str) -> bool {
         self.has_counts && is_count(f) || self.has_sums && is_add(f)
     }
 
-    /// An answer that is checked, as a number if it is one in quotes.
+    /// Converts a quoted number into a number, if the response of `f` is checked.
     pub(super) fn parse(&self, f: &str, answer: Value) -> Value {
         if self.is_new_value(f) || self.has_removal_counts && is_removal(f) {
             return unquote(answer);
@@ -177,19 +180,19 @@ impl NumberMeanings {
         answer
     }
 
-    /// Whether the completion of an addition only repeats its amount.
+    /// Returns true if the completion of an addition only repeats its amount.
     pub(super) fn is_repeat(&self, op: &PendingAnswer, answer: &Value) -> bool {
         let argument = op.argument.as_ref().unwrap_or(&Value::Null);
         !op.is_whole && !self.is_new_value(&op.f) && repeats(argument, answer)
     }
 
-    /// Whether this is a delete that answers the value which its key had.
+    /// Returns true for a delete that returns the value which its key had.
     pub(super) fn is_removed_value(&self, op: &PendingAnswer) -> bool {
         self.has_removed_values && is_removal(&op.f) && is_zero(op.argument.as_ref())
     }
 
-    /// The answer of a removal as its specification has it: how many keys it removed, or whether it
-    /// found its element.
+    /// Returns the response of a removal as its specification expects it: the number of keys that
+    /// it removed, or whether it found its element.
     pub(super) fn removal_answer(&self, op: &PendingAnswer, answer: &Value) -> Option<Value> {
         if self.ignores_removals && is_removal(&op.f) {
             return Some(op.argument.clone().unwrap_or_default());
@@ -207,7 +210,8 @@ impl NumberMeanings {
     }
 }
 
-/// The calls that may have taken effect, with those answers that say more than the call did.
+/// Returns the updates that may have taken effect, with their responses, unless those only repeat
+/// the argument.
 fn own_answers(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value)> {
     let ends = pairs.records.iter().zip(&pairs.begins);
     ends.filter_map(|(end, begin)| {
@@ -222,7 +226,7 @@ fn own_answers(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value
     })
 }
 
-/// An answer without the object or the quotes around it.
+/// Returns a response without the object or the quotes around it.
 fn bare_answer(answer: &Value, f: &str) -> Value {
     unquote(wrapped_value(answer, f).unwrap_or_else(|| answer.clone()))
 }
@@ -232,8 +236,8 @@ fn unquote(answer: Value) -> Value {
     number.map_or(answer, Value::Int)
 }
 
-/// Whether `--field F.answer=result` would check these answers of `f`. Codes that can only say that a
-/// request succeeded are no answers.
+/// Returns true if `--field F.answer=result` would check these responses of `f`. Codes that can
+/// only say that a request succeeded are not results.
 pub fn may_be_results<'a>(f: &str, mut answers: impl Iterator<Item = &'a Value>) -> bool {
     if is_removal(f) {
         return !answers.all(is_http_code);
@@ -258,7 +262,8 @@ fn is_http_code(answer: &Value) -> bool {
     matches!(answer, Value::Int(code) if is_http(*code))
 }
 
-/// Whether an answer is the argument again. A withdrawal has become an addition with the other sign.
+/// Returns true if a response repeats the argument. The sign may differ, because a withdrawal has
+/// become a negative addition.
 fn repeats(argument: &Value, answer: &Value) -> bool {
     match (argument, answer) {
         (Value::Int(asked @ ..0), Value::Int(told)) => asked.unsigned_abs() == told.unsigned_abs(),

@@ -1,7 +1,8 @@
-//! Files that leave out `false`, as Go does with `omitempty`.
+//! Handles files that leave out `false`, as Go does with `omitempty`.
 //!
-//! Some calls of an operation say `"ok":true`, none says `false`, and the others say nothing. Those have
-//! probably failed, but the file does not tell. It does if the field is the operation's own, as `swapped` is.
+//! Some calls of an operation say `"ok":true`, none says `false`, and the others say nothing. The
+//! silent calls have probably failed, but the user has to confirm that. No question is needed if
+//! the field is the operation's own, as `swapped` is.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,24 +15,27 @@ use crate::formats::fields::{Field, OpRecord, RecordPart, is_cas};
 use crate::formats::pairs::PairedRecords;
 use crate::{Choice, Kind, Question, Value};
 
-/// In flags, the answers of cas calls.
+/// The name by which flags refer to the responses of cas calls.
 const CAS_ANSWER: &str = "cas.answer";
 
 #[derive(Default)]
 pub(in crate::formats) struct OmittedFalse {
-    /// For each operation that was confirmed, the field that did it.
+    /// For each operation that some field confirmed with `true`, that field.
     confirmed: BTreeMap<String, String>,
+    /// The operations with a call of which no field gives the outcome.
     silent: BTreeSet<String>,
-    /// The same for the fields of some operations only, and the operations that have lacked all of these.
+    /// Like `confirmed`, for fields that only some operations have. `lacking_own` has the
+    /// operations with a call that lacked all such fields.
     confirmed_by_own: BTreeMap<String, String>,
     lacking_own: BTreeSet<String>,
     /// The fields that were false somewhere.
     printed: BTreeSet<String>,
-    /// Whether some cas has an answer of its own, or is a write with a condition, which needs none.
+    /// True if some cas has a response of its own, or is a write with a condition, which needs
+    /// none.
     pub(in crate::formats) has_cas_answer: bool,
 }
 
-/// The end of a call, with the fields that say how it ended, in the record or in its answer.
+/// The end of a call, with the fields that give its outcome, in the record or in its response.
 struct End<'a> {
     f: &'a str,
     record: &'a OpRecord,
@@ -66,7 +70,7 @@ impl OmittedFalse {
         }
     }
 
-    /// Whether some calls lack a field that others have as true.
+    /// Returns true if some calls lack a field that others have as true.
     pub(in crate::formats) fn is_suspected(&self) -> bool {
         let mut lacking = self.lacking_own.iter();
         self.field().is_some() || lacking.any(|f| self.own_field(f).is_some())
@@ -87,7 +91,8 @@ impl OmittedFalse {
         confirmed.map(String::as_str)
     }
 
-    /// If no cas has ever swapped, no record shows that `swapped` is left out. Call this if no read shows it either.
+    /// Asks whether a cas without a response has swapped. If no cas has ever swapped, no record
+    /// shows that `swapped` is left out. Call this if no read shows it either.
     pub(in crate::formats) fn ask_about_cas(&self, meanings: &Meanings) -> Option<Question> {
         let topic = "whether a cas without a response has swapped (none), although no read returned its \
                      value, or its response is a `false` that was left out (result)";
@@ -97,7 +102,8 @@ impl OmittedFalse {
             .then(|| Question::new(topic, answers).limited_to(false, false))
     }
 
-    /// Gives the calls that lack it the outcome that the user has named, or else asks for that.
+    /// Gives the calls that lack the field the outcome that the user has named, or else returns the
+    /// question.
     pub(super) fn resolve(
         &self,
         pairs: &mut PairedRecords,
@@ -141,7 +147,7 @@ impl OmittedFalse {
     }
 }
 
-/// Gives each cas without an answer the answer `false`.
+/// Gives each cas without a response the response `false`.
 fn fill_cas_answers(pairs: &mut PairedRecords, words: &mut Vocabulary) {
     for at in 0..pairs.records.len() {
         let lacks_answer = |end: End<'_>| {
@@ -156,13 +162,14 @@ fn fill_cas_answers(pairs: &mut PairedRecords, words: &mut Vocabulary) {
     }
 }
 
-/// In flags, the outcome of the calls that lack this field.
+/// Returns the word by which flags refer to the calls that lack this field.
 fn word_for(field: &str) -> String {
     format!("without-{field}")
 }
 
 impl<'a> End<'a> {
-    /// `None` unless the record at this position ends a client's call that may have succeeded.
+    /// Returns `None` unless the record at this position ends a client's call that may have
+    /// succeeded.
     fn at(pairs: &'a PairedRecords, at: usize) -> Option<End<'a>> {
         let record = &pairs.records[at];
         let may_be_ok = matches!(record.kind, None | Some(Kind::Ok));
@@ -190,7 +197,7 @@ impl<'a> End<'a> {
         )
     }
 
-    /// The fields that say whether it took effect.
+    /// Returns the boolean fields that say whether the call took effect.
     fn confirmations(&self) -> impl Iterator<Item = (&'a str, bool)> {
         self.statuses().filter_map(|status| match status {
             (StatusKind::Ok, name, Value::Bool(truth)) => Some((name, *truth)),
@@ -198,8 +205,8 @@ impl<'a> End<'a> {
         })
     }
 
-    /// Whether no field says how it ended. An error that was never set says nothing. Nor does the status of
-    /// a cas, which is the same whether it has swapped or not.
+    /// Returns true if no field gives the outcome. An error that was never set says nothing. Nor
+    /// does the status of a cas, which is the same whether it has swapped or not.
     fn is_silent(&self, words: &mut Vocabulary) -> bool {
         if is_cas(self.f) {
             return !self.has_answer()
@@ -212,7 +219,7 @@ impl<'a> End<'a> {
         self.record.kind.is_none() && !self.statuses().any(|(.., value)| is_set(value))
     }
 
-    /// Whether it has returned more than its arguments and its status.
+    /// Returns true if the call returned more than its arguments and its status.
     fn has_answer(&self) -> bool {
         let Some(answer) = self.record.result() else {
             return false;

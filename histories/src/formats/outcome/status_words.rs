@@ -1,8 +1,8 @@
-//! What became of an operation, in the words that people and their tools have for it.
+//! Translates status words and codes, such as `timeout` or `409`, into outcomes.
 //!
-//! A word is known from `words.txt`, or since somebody said what it means ([`Meanings`]); any other
-//! is asked for. `fail` is what certainly never happened: what leaves a doubt, such as a timeout, is
-//! `info`.
+//! A word is known from `words.txt`, or because the user said what it means ([`Meanings`]). Any
+//! other word raises a question. `fail` means that the operation certainly never happened. Anything
+//! that leaves a doubt, such as a timeout, is `info`.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -16,34 +16,34 @@ use crate::formats::source::{ParseResult, Position};
 use crate::synonyms::{self, normalize};
 use crate::{Kind, Value, objects};
 
-/// What a field says of an operation, by the lists of `words.txt`.
+/// The kind of a status field. The variants are named after the lists in `words.txt`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StatusKind {
-    /// A word for it.
+    /// A word for the outcome.
     Status,
-    /// Whether it took effect.
+    /// A flag that the operation took effect.
     Ok,
-    /// Whether this became of it.
+    /// A flag that the operation failed. `Info` flags an unknown outcome.
     Fail,
     Info,
-    /// Whether time ran out, or how much there was.
+    /// A flag that time ran out, or the time limit itself.
     Limit,
     Http,
     Grpc,
-    /// The five characters that SQL has.
+    /// The five characters of an SQLSTATE.
     SqlState,
-    /// Nothing but zero is good.
+    /// A code for which only zero means success.
     Zero,
-    /// What went wrong, if something did.
+    /// The error, if there was one.
     Error,
-    /// Whether there was anything.
+    /// A flag that the key or the element was found.
     Found,
-    /// Whether it was done before, and the answer only repeated.
+    /// A flag that the request had been executed before, and the response only repeats the result.
     Replayed,
 }
 
-/// A field that says something of how an operation ended.
+/// A field that says something about how an operation ended.
 #[derive(Clone, Debug)]
 pub struct StatusField {
     pub kind: StatusKind,
@@ -63,36 +63,36 @@ impl StatusField {
         text.filter(|text| !is_nothing(text))
     }
 
-    /// Whether it is a field of some operations only, such as `swapped`, and says yes.
+    /// Returns true if the field belongs to some operations only, such as `swapped`, and says yes.
     pub fn says_swapped(&self) -> bool {
         self.kind == StatusKind::Ok
             && self.value == Value::Bool(true)
             && is_of_some_operations(&self.name)
     }
 
-    /// Whether it was done before, if it says that.
+    /// Returns whether the response was replayed, if the field says so.
     pub fn replayed(&self) -> Option<bool> {
         let is_no = matches!(self.value, Value::Bool(false) | Value::Null | Value::Int(0));
         (self.kind == StatusKind::Replayed).then_some(!is_no)
     }
 }
 
-/// What a word comes to.
+/// The meaning of a status word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
     Outcome(Kind),
-    /// Nothing stands there.
+    /// The field is empty, or says nothing about the outcome.
     Nothing,
     /// There was nothing there to read, or to change.
     Absent,
-    /// It went wrong, and what is said beside it may tell how: `false`, `error`.
+    /// A vague failure, such as `false` or `error`. Other fields may give a more exact outcome.
     Wrong(Kind),
-    /// Some word that nobody knows.
+    /// An unknown word.
     Unknown,
 }
 
-/// Leaves the fields that are about `f`. Whether there was something counts for reads. It is also the answer
-/// of a delete, or of whether a set has an element, and is then returned.
+/// Keeps only the status fields that apply to `f`. A field such as `found` is kept for reads. For a
+/// delete or a set's `contains`, it is the response, and is returned.
 pub fn retain_statuses(statuses: &mut Vec<StatusField>, f: &str) -> Option<StatusField> {
     statuses.retain(|status| is_about(&status.name, f));
     let is_found = |status: &StatusField| status.kind == StatusKind::Found;
@@ -106,13 +106,13 @@ pub fn retain_statuses(statuses: &mut Vec<StatusField>, f: &str) -> Option<Statu
     found.filter(|_| is_answer)
 }
 
-/// Whether only some operations set a field of this name.
+/// Returns true if only some operations set a field of this name.
 pub(super) fn is_of_some_operations(field: &str) -> bool {
     !is_about(field, "")
 }
 
-/// Whether a field that says how an operation ended is about one that is called `f`: Go's structs
-/// have all fields in every record.
+/// Returns true if a status field applies to the operation `f`. Go's structs have all fields in
+/// every record.
 fn is_about(field: &str, f: &str) -> bool {
     match &*normalize(field) {
         "swapped" => is_cas(f),
@@ -124,7 +124,7 @@ fn is_about(field: &str, f: &str) -> bool {
     }
 }
 
-/// Whether a sentence says that what was looked for is not there.
+/// Returns true if a message says that the requested key or element does not exist.
 fn is_absent(plain: &str) -> bool {
     let has_part = |(kind, part)| kind == "part" && plain.contains(part);
     let is_about_way = || synonyms::words_in("way").any(|(_, part)| plain.contains(part));
@@ -142,7 +142,7 @@ pub(super) fn is_no(text: &str) -> bool {
     matches!(&*normalize(text), "false" | "no" | "f" | "n" | "0")
 }
 
-/// What a plain word means that stands in the table of outcomes.
+/// Looks a normalised word up in the table of outcomes.
 fn outcome_word(plain: &str) -> Option<Kind> {
     synonyms::meaning("outcome", plain).map(kind_of)
 }
@@ -153,9 +153,10 @@ fn kind_of(list: &str) -> Kind {
 
 fn http_outcome(number: i64) -> Option<Kind> {
     Some(match number {
-        // It was accepted, and may be done later; a page elsewhere tells what became of it.
+        // 202 means accepted, and perhaps done later. 303 points to another page for the outcome.
         202 | 303 => Kind::Info,
         200..300 => Kind::Ok,
+        // After a timeout or a closed connection, the request may still have taken effect.
         408 | 499 => Kind::Info,
         300..500 | 501 | 505 => Kind::Fail,
         100..200 | 500..600 => Kind::Info,
@@ -167,7 +168,7 @@ pub(super) fn is_http(number: i64) -> bool {
     matches!(number, 200..=208 | 226 | 300..=308 | 400..=418 | 421..=431 | 451 | 499 | 500..=511)
 }
 
-/// What SQL's five characters say, by their class; some are apart from it.
+/// Returns the outcome of an SQLSTATE, by its class of two characters, with a few exceptions.
 fn sql_state(text: &str) -> Option<Kind> {
     let is_part = |byte: u8| byte.is_ascii_digit() || byte.is_ascii_uppercase();
     let has_digit = text.bytes().any(|byte| byte.is_ascii_digit());
@@ -176,7 +177,7 @@ fn sql_state(text: &str) -> Option<Kind> {
     }
     Some(match (text, &text[..2]) {
         ("40003" | "57P01" | "57P02", _) => Kind::Info,
-        // The connection was never there.
+        // The connection was never established.
         ("08001" | "08004", _) => Kind::Fail,
         (_, "00" | "01") => Kind::Ok,
         (_, "08" | "58" | "XX" | "HY") => Kind::Info,
@@ -189,7 +190,7 @@ fn sql_state(text: &str) -> Option<Kind> {
     })
 }
 
-/// What a text says that holds more than a word: the code in it, or a part that tells.
+/// Returns the outcome of a longer message, from a code or a telling phrase in it.
 fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     if let Some((_, state)) = text.split_once("SQLSTATE") {
         let state = state.chars().filter(char::is_ascii_alphanumeric).take(5);
@@ -211,6 +212,7 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
         return Some(kind);
     }
     if let Some((kind, part)) = synonyms::words_in("part").find(|(_, part)| plain.contains(part)) {
+        // A phrase for a failure does not count if another word of the message casts doubt on it.
         let mut beside = text.split(|letter: char| !letter.is_alphanumeric());
         let is_doubted = beside.any(|word| {
             let word = self::normalize(word);
@@ -218,7 +220,8 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
         });
         return (kind != "fail" || !is_doubted).then(|| kind_of(kind));
     }
-    // `StatusCode.ABORTED`, `java.io.EOFException: …`; a sentence that begins so may say anything.
+    // A name such as `StatusCode.ABORTED` or `java.io.EOFException: …`. A sentence with spaces
+    // before the colon may say anything.
     let name = text.split([':', '(']).next()?.trim();
     let name = self::normalize(name.rsplit('.').next().filter(|name| !name.contains(' '))?);
     let without = |suffix| name.strip_suffix(suffix);
@@ -226,18 +229,18 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     outcome_word(name).filter(|kind| *kind != Kind::Ok && !synonyms::means("bare", "word", name))
 }
 
-/// Words as they occur in a file, with what they were taken for.
+/// Classifies the status words of a file, and remembers the outcome that each was taken for.
 #[derive(Debug, Default)]
 pub struct Vocabulary {
     pub meanings: Rc<Meanings>,
     taken: BTreeSet<(Kind, String)>,
     /// A word with the outcome that it has in the current call only.
     pub(super) of_call: Option<(String, Kind)>,
-    /// The word by whose usual meaning the current call has failed.
+    /// The word whose usual meaning made the current call fail.
     pub(super) refusal: Option<String>,
 }
 
-/// So many words are told with what they were taken for.
+/// The number of words that a note lists with their outcomes.
 const SHOWN_MAX: usize = 8;
 
 impl Vocabulary {
@@ -248,11 +251,11 @@ impl Vocabulary {
         }
     }
 
-    /// That the user named fields which no record has.
+    /// Returns a note if the user named a field that no record has.
     pub fn unused_note(&self, names: &[String]) -> Option<String> {
         let names: BTreeSet<_> = names.iter().map(|name| normalize(name)).collect();
         let mut fields = self.meanings.fields.keys();
-        // Those of answers and of nested objects are not among the names.
+        // The fields of responses and of nested objects are not among the names.
         let is_used = |name: &String| names.contains(name) || name.ends_with("answer");
         let name = fields.find(|it| !is_used(it) && self.meanings.fields[*it] != "none")?;
         Some(format!(
@@ -264,7 +267,7 @@ impl Vocabulary {
         self.meanings.field(name) != Some("none") && self.meanings.role(name).is_some()
     }
 
-    /// What somebody said that an operation is that the file calls so.
+    /// Returns the operation that the user declared for the file's name `word`.
     pub fn operation(&self, word: &str) -> Option<&str> {
         self.meanings.operations.get(word).map(String::as_str)
     }
@@ -281,7 +284,7 @@ impl Vocabulary {
         words.get(&word).copied()
     }
 
-    /// What a text means that says how an operation ended.
+    /// Classifies a text that says how an operation ended.
     pub fn classify(&mut self, text: &str) -> Meaning {
         if let Some(kind) = self.user_outcome(text) {
             return Meaning::Outcome(kind);
@@ -306,7 +309,7 @@ impl Vocabulary {
         self.remember(text, kind)
     }
 
-    /// What a field says, by its name and what stands in it.
+    /// Classifies a status field, by its kind and its value.
     pub(super) fn classify_field(&mut self, source: StatusKind, value: &Value) -> Meaning {
         if *value == Value::Null {
             return Meaning::Nothing;
@@ -337,7 +340,7 @@ impl Vocabulary {
             (StatusKind::Replayed, ..) => return Meaning::Nothing,
             (StatusKind::Limit, Some(true), None) => Some(Kind::Info),
             (StatusKind::Limit, ..) => return Meaning::Nothing,
-            // How many have applied it, or where.
+            // A number above 1 counts the nodes that applied the operation, or names one.
             (StatusKind::Ok, None, Some(number)) if number > 1 => return Meaning::Nothing,
             (StatusKind::Error, Some(false), _) => return Meaning::Nothing,
             (StatusKind::Error, Some(true), _) => return Meaning::Outcome(Kind::Info),
@@ -350,11 +353,12 @@ impl Vocabulary {
             }
             (StatusKind::Fail, Some(true), _) => Some(Kind::Fail),
             (StatusKind::Info, Some(true), _) => Some(Kind::Info),
-            // How long it might have taken, say.
+            // A number here is something else, such as a time limit.
             (StatusKind::Fail | StatusKind::Info, Some(false), _)
             | (StatusKind::Fail | StatusKind::Info, _, Some(_)) => return Meaning::Nothing,
             (StatusKind::Found, Some(false), _) => return Meaning::Absent,
             (StatusKind::Found, ..) => return Meaning::Nothing,
+            // gRPC's code 5 is `NOT_FOUND`.
             (StatusKind::Grpc, _, Some(5)) => return Meaning::Absent,
             (StatusKind::Grpc, _, Some(number)) => {
                 let code = |number| synonyms::words_in("grpc").nth(number);
@@ -369,11 +373,11 @@ impl Vocabulary {
         self.remember(&text, known)
     }
 
-    /// What an error says; one that says nothing is none.
+    /// Classifies an error. An empty error is no error.
     fn classify_error(&mut self, value: &Value, text: &str) -> Meaning {
         let inner: Vec<&Value> = match value {
             Value::List(all) => all.iter().collect(),
-            // JavaScript and Go print an error like that.
+            // JavaScript and Go print an error as `{}`.
             Value::Map(all) if all.is_empty() => return Meaning::Unknown,
             Value::Map(all) => all.values().collect(),
             _ if synonyms::matches("noerror", "word", text) => return Meaning::Nothing,
@@ -390,8 +394,8 @@ impl Vocabulary {
         found
     }
 
-    /// What all that is said of an operation comes to; `Nothing` if it is nothing. Asks for the
-    /// word that decides it, where nobody knows it.
+    /// Combines all status fields of an operation; `Nothing` if none says anything. Asks about an
+    /// unknown word if the outcome depends on it.
     pub(in crate::formats) fn combine(
         &mut self,
         statuses: &[StatusField],
@@ -413,7 +417,7 @@ impl Vocabulary {
                 known @ Meaning::Outcome(_) if is_error => error = known,
                 _ if is_error && error != Meaning::Nothing => {}
                 Meaning::Unknown | Meaning::Wrong(_) if is_error => error = Meaning::Unknown,
-                // What leaves a doubt outweighs the rest.
+                // An unknown outcome outweighs the others.
                 Meaning::Outcome(kind) => sure = sure.max(Some(kind)),
                 Meaning::Wrong(kind) => wrong = wrong.max(Some(kind)),
                 Meaning::Absent if *kind == StatusKind::Found => is_not_found = true,
@@ -421,14 +425,16 @@ impl Vocabulary {
                 Meaning::Unknown => other = other.or(Some((name, value))),
             }
         }
+        // A definite status outranks the error's text, which outranks vague words.
         Ok(match (sure, error) {
             (Some(kind @ (Kind::Fail | Kind::Info)), _) => Meaning::Outcome(kind),
             _ if is_absent => Meaning::Absent,
             (_, Meaning::Outcome(kind @ (Kind::Fail | Kind::Info))) => Meaning::Outcome(kind),
-            // Nobody knows what an error left.
+            // An unknown error leaves the outcome unknown.
             (None, Meaning::Unknown) => Meaning::Outcome(Kind::Info),
             (Some(_), Meaning::Unknown) if wrong.is_some() => Meaning::Outcome(Kind::Info),
-            // A call that has gone wrong has found nothing either.
+            // "Not found" counts only if the call did not go wrong, because a failed call finds
+            // nothing either.
             _ if is_not_found && wrong.is_none() => Meaning::Absent,
             _ => match (wrong.or(sure), other) {
                 (Some(kind), _) => Meaning::Outcome(kind),
@@ -440,7 +446,8 @@ impl Vocabulary {
         })
     }
 
-    /// The outcome of a call whose type is `ok`. That may only say that it has returned, beside `"swapped":false`.
+    /// Returns the outcome of a call whose type is `ok`. That type may only mean that the call
+    /// returned, as next to `"swapped":false`.
     pub(super) fn outcome_beside_ok(&mut self, statuses: &[StatusField], place: Position) -> Kind {
         let says_outcome =
             |it: &&StatusField| !matches!(it.kind, StatusKind::Error | StatusKind::Found);
@@ -451,8 +458,8 @@ impl Vocabulary {
         }
     }
 
-    /// Keeps the word by which the current call has failed, unless its meaning is certain. A word that says
-    /// more than no outranks one that does not.
+    /// Records the word that made the current call fail, unless its meaning is certain. A specific
+    /// word outranks a plain no.
     pub(super) fn note_refusal(&mut self, word: &str) {
         let is_certain = word == "fail" || self.user_outcome(word).is_some();
         let is_usable = !is_certain && truncate(word) == word;
@@ -461,7 +468,7 @@ impl Vocabulary {
         }
     }
 
-    /// Whether something beside an outcome says that there was nothing.
+    /// Returns true if a status field other than the error says that nothing was found.
     pub(super) fn is_absent(&mut self, statuses: &[StatusField]) -> bool {
         let mut statuses = statuses.iter().filter(|it| it.kind != StatusKind::Error);
         statuses.any(|it| self.classify_field(it.kind, &it.value) == Meaning::Absent)
@@ -478,7 +485,7 @@ impl Vocabulary {
         Meaning::Outcome(kind)
     }
 
-    /// Which words were taken for what.
+    /// Returns a note that says which words were taken for which outcome.
     pub fn summary(&self) -> Option<String> {
         let of = |(kind, what): (Kind, &str)| {
             let words = self.taken.iter().filter(|(of, _)| *of == kind);

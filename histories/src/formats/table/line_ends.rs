@@ -32,7 +32,7 @@ impl<'a> LineEnds<'a> {
         self.unfinished.clone()
     }
 
-    /// Whether the reader has asked for more than the last line.
+    /// Returns true if the reader has asked for more than the last line.
     pub(super) fn has_ended(&self) -> bool {
         self.has_ended
     }
@@ -55,6 +55,7 @@ impl<'a> LineEnds<'a> {
         kept
     }
 
+    /// Supplies the line break that the last line lacks, and records that line as unfinished.
     fn finish_last_line(&mut self, into: &mut [u8]) -> usize {
         if self.length == 0 {
             self.has_ended = true;

@@ -1,8 +1,8 @@
-//! The units of a file whose calls have one time and a duration.
+//! Infers the units of a file whose calls have one time and a duration.
 //!
-//! Only their ratio matters. Names and dates may fix it. A large number proves nothing: nanoseconds since boot
-//! look like a time since 1970 for an hour of each day. So each ratio is [held against the log](super::fit),
-//! and the user is asked if several fit.
+//! Only the ratio of the two units matters. Names and dates may fix it. A large number proves
+//! nothing: nanoseconds since boot look like a time since 1970 for an hour of each day. So each
+//! ratio is [checked against the log](super::fit), and the user is asked if several fit.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -17,16 +17,18 @@ use crate::formats::source::ParseError::Ambiguous;
 use crate::formats::source::{ParseResult, Position};
 use crate::{Answer, Value};
 
-/// Seconds, milliseconds, microseconds or nanoseconds: how often a second is divided by a thousand.
+/// A unit of time, from 0 for seconds to 3 for nanoseconds: how often a second is divided by a
+/// thousand.
 pub(in crate::formats) type Unit = i32;
 
 pub(super) const SECONDS: Unit = 0;
 const NANOSECONDS: Unit = 3;
 
-/// The seconds from 2014 to 2049. A clock that shows another time since 1970 more likely counts from a boot.
+/// The years 2014 to 2049, in seconds since 1970. A clock outside this range more likely counts
+/// from a boot.
 const RECENT: std::ops::Range<f64> = 1.4e9..2.5e9;
 
-/// A duration is multiplied by this power of a thousand to be in the unit of the times.
+/// The power of a thousand that converts a duration to the unit of the times.
 pub(super) type Ratio = i32;
 
 /// The two fields that say when a call was, with the units that are certain.
@@ -42,14 +44,15 @@ pub(in crate::formats) struct TimeFields {
 /// The unit of the durations of a file.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(in crate::formats) enum DurationScale {
-    /// The durations have units, and this is that of the times.
+    /// The durations have units. Holds the unit of the times.
     OfTimes(Unit),
-    /// They have none.
+    /// The durations have no unit. Holds the ratio to the times.
     Ratio(Ratio),
 }
 
 impl TimeFields {
-    /// The fields of a call with this time. Most calls share them with the one before, which is in `latest`.
+    /// Returns the fields of a call with this time. Most calls share them with the previous call,
+    /// whose fields are in `latest`.
     pub(in crate::formats) fn share(
         latest: &mut Option<Arc<TimeFields>>,
         time: &WrittenTime<'_>,
@@ -88,7 +91,7 @@ impl TimeFields {
 pub(in crate::formats) struct WrittenTime<'a> {
     name: Cow<'a, str>,
     is_start: bool,
-    /// The unit in which such a value is read, whatever its field is called.
+    /// The unit that the form of the value implies, whatever its field is called.
     unit: Option<Unit>,
 }
 
@@ -108,7 +111,7 @@ impl<'a> WrittenTime<'a> {
 }
 
 impl DurationScale {
-    /// By what a duration with this unit is multiplied to be in the unit of the times.
+    /// Returns the ratio that converts a duration with this unit to the unit of the times.
     pub(super) fn ratio_for(self, unit: Option<Unit>) -> Option<Ratio> {
         match (self, unit) {
             (DurationScale::OfTimes(times), Some(unit)) => Some(times - unit),
@@ -145,7 +148,7 @@ pub(super) fn ask_for_missing_unit<T>(records: &[OpRecord]) -> ParseResult<T> {
     ask_meaning(record.place, &question, name, &units)
 }
 
-/// Decides the unit of the durations, and says how it is known if not by names.
+/// Decides the unit of the durations. Also returns a note if it is not the expected one.
 pub(super) fn decide(
     records: &[OpRecord],
     clock: &Clock,
@@ -165,6 +168,7 @@ pub(super) fn decide(
         return Ok((DurationScale::OfTimes(times), None));
     }
 
+    // Otherwise, see which ratios the log allows, and ask if no single one stands out.
     let fit = Fit::of(records, units.of_durations, clock, are_sessions);
     let fitting = units.fitting_ratios(&fit);
     let ratio = match fitting[..] {
@@ -183,17 +187,17 @@ pub(super) fn decide(
     Ok((scale, (!is_expected).then(|| units.describe(ratio))))
 }
 
-/// What a file says about its units.
+/// The evidence in a file about its units.
 struct Units<'a> {
     fields: &'a TimeFields,
     of_durations: Option<Unit>,
-    /// The unit in which its first time is a recent one since 1970.
+    /// The unit in which the first time is a recent time since 1970.
     since_1970: Option<Unit>,
     has_fractions: bool,
 }
 
 impl Units<'_> {
-    /// The unit of the times if they are certain, or count from 1970.
+    /// Returns the unit of the times if it is certain, or if they count from 1970.
     fn likely_of_times(&self) -> Option<Unit> {
         self.fields.time_unit.or(self.since_1970)
     }
@@ -216,7 +220,8 @@ impl Units<'_> {
         pairs.into_iter().find(is_possible)
     }
 
-    /// The ratio that a reader would assume. Numbers that do not count from 1970 have one unit.
+    /// Returns the ratio that a reader would assume. If the times do not count from 1970, both
+    /// fields are taken to share a unit.
     fn expected_ratio(&self) -> Option<Ratio> {
         match (self.likely_of_times(), self.of_durations) {
             (Some(times), Some(durations)) => Some(times - durations),
@@ -225,7 +230,8 @@ impl Units<'_> {
         }
     }
 
-    /// Whether the expected ratio rests on a time since 1970 and on the name of the duration.
+    /// Returns true if the expected ratio rests on a time since 1970 and on the name of the
+    /// duration.
     fn is_by_epoch(&self) -> bool {
         self.since_1970.is_some() && self.of_durations.is_some()
     }
@@ -235,7 +241,7 @@ impl Units<'_> {
         let all = (-NANOSECONDS..=NANOSECONDS).rev();
         let possible = Vec::from_iter(all.filter(|it| self.with_ratio(*it).is_some()));
 
-        // Calls that overlap beside such a good reason for a ratio are those of threads.
+        // With such strong evidence for a ratio, overlapping calls are blamed on threads instead.
         let is_protected = |ratio| self.is_by_epoch() && self.expected_ratio() == Some(ratio);
         let mut fitting = possible.clone();
         fitting.retain(|it| is_protected(*it) || !fit.is_too_long(*it));
@@ -246,6 +252,8 @@ impl Units<'_> {
         }
 
         let longer = fitting.clone();
+        // A ratio under which reads end before their writes begin is too small, and so are all
+        // below it.
         let is_too_short = |ratio| longer.contains(&(ratio + 1)) && fit.reads_the_future(ratio);
         if let Some(&short) = longer.iter().find(|it| is_too_short(**it)) {
             fitting.retain(|it| *it > short || is_protected(*it));
@@ -257,12 +265,13 @@ impl Units<'_> {
         }
     }
 
-    /// The expected ratio, unless another one explains the log as well.
+    /// Returns the expected ratio, unless another one explains the log as well.
     fn usual_ratio(&self, fitting: &[Ratio], fit: &Fit) -> Option<Ratio> {
         let usual = self.expected_ratio().filter(|it| fitting.contains(it))?;
         let mut larger = fitting.iter().copied().filter(|it| *it > usual);
 
-        // Who names one unit may well use another, unless the log is a few lines with made-up numbers.
+        // A log that names one unit may well use another for the other field, unless it is a few
+        // lines with made-up numbers.
         let may_be_smaller = self.of_durations.is_some()
             && fitting.iter().any(|it| *it < usual)
             && (self.has_fractions || fit.has_many_gaps());
@@ -278,7 +287,7 @@ impl Units<'_> {
         (!has_rival).then_some(usual)
     }
 
-    /// The fields whose unit is not certain, each with the name that would say it.
+    /// Returns the fields whose unit is not certain, each with the name that would declare it.
     fn names_with_units(&self, ratio: Ratio) -> Vec<(&str, String)> {
         let (times, durations) = self.with_ratio(ratio).expect("the ratio is possible");
         let fields = self.fields;

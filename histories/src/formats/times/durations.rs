@@ -12,15 +12,15 @@ use crate::Value;
 use crate::formats::fields::{OpRecord, RecordSet};
 use crate::formats::source::ParseResult;
 
-/// How long something took, as it is written.
+/// The duration of a call, as the file gives it.
 #[derive(Clone, Debug)]
 pub(in crate::formats) struct RawDuration {
     pub(in crate::formats) number: f64,
-    /// What its last digit counts.
+    /// The value of the last written digit.
     tick: f64,
-    /// The nanoseconds of the unit that is written after it, or 0.
+    /// The unit that is written after the number, in nanoseconds; 0 if there is none.
     own_unit: u32,
-    /// Whether its value has a unit, so that `number` is in seconds.
+    /// True if the value has a unit, so that `number` is in seconds.
     is_in_seconds: bool,
     pub(in crate::formats) fields: Arc<TimeFields>,
 }
@@ -61,7 +61,7 @@ impl RawDuration {
     }
 }
 
-/// The number in a text such as Go's `1.5ms`, and how many seconds its unit has.
+/// Parses a text such as Go's `1.5ms` into its number and its unit in seconds.
 fn parse_seconds(text: &str) -> Option<(f64, f64)> {
     let text = text.trim();
     // Java's `PT0.005S`, and .NET's `00:00:00.005`.
@@ -84,12 +84,12 @@ fn parse_seconds(text: &str) -> Option<(f64, f64)> {
     (number >= 0.0).then_some((number, scale))
 }
 
-/// How the durations of a file were read.
+/// The decisions that were made about the durations of a file.
 #[derive(Default)]
 pub(super) struct Durations {
     pub(super) scale: Option<DurationScale>,
     pub(super) note: Option<String>,
-    /// How far a computed time may be from the one that the clock has shown.
+    /// The most by which a computed time may differ from the one that the clock showed.
     pub(super) slack: RawTime,
     pub(super) suspected_step: RawTime,
     pub(super) are_from_ends: bool,
@@ -111,7 +111,7 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
         return duration_unit::ask_for_missing_unit(records);
     }
 
-    // Whole milliseconds are common beside times with fractions, but whole seconds are not.
+    // Whole milliseconds are common next to times with fractions, but whole seconds are not.
     let may_be_whole = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
     let have_same_digits = scale.ratio_for(first.unit()) == Some(0) && !may_be_whole;
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));

@@ -1,7 +1,8 @@
-//! Holds a ratio between the units of durations and times against what is true of every recording.
+//! Tests whether a ratio between the units of durations and times is plausible for a log.
 //!
-//! A client makes one call after the other, so the time from one of its calls to the next is a duration and
-//! a pause. And no value is read before its write has begun.
+//! Two things hold in every recording. A client makes one call after the other, so the *gap* from
+//! one of its calls to the next is a duration plus a pause. And no value is read before its write
+//! has begun.
 
 use std::collections::HashMap;
 
@@ -11,43 +12,46 @@ use super::{Clock, UNIT};
 use crate::formats::fields::{OpRecord, micro_name};
 use crate::{Process, Value};
 
-/// Rounding can make a call look up to this much longer than the time until the next one.
+/// The factor by which rounding can make a call look longer than the time until the next one.
 const SHARE_OF_SESSION_MAX: f64 = 2.0;
 
-/// A client whose calls overlap is taken for at most so many threads. Units are a thousand apart.
+/// The maximum number of threads assumed behind a client whose calls overlap. Units are a thousand
+/// apart.
 const THREADS_MAX: f64 = 30.0;
 
-/// A log without names of clients is taken for that of at most so many, unless its reads show more.
+/// The maximum number of clients assumed for a log that names none, unless its reads show more.
 const CLIENTS_MAX: f64 = 200.0;
 
-/// Calls that take less than this share of the time are far too short for a test of concurrency.
+/// The minimum share of the time that calls take. Shorter calls are implausible in a test of
+/// concurrency.
 const SHARE_MIN: f64 = 0.001;
 
-/// A client whose calls all last less than a unit is busy if it makes one within so many units.
+/// The longest gap, in units, of a busy client whose calls all last less than a unit.
 const BUSY_GAP_MAX: f64 = 4.0;
 
-/// Fewer gaps between calls may look like anything.
+/// The minimum number of gaps that can show a pattern.
 const GAPS_MIN: usize = 8;
 
-/// A lead of so many standard deviations among the votes is no chance.
+/// The lead among the votes, in standard deviations, that rules out chance.
 const DEVIATIONS: f64 = 3.5;
 
-/// One early read may be of a value that the key held from the start.
+/// The minimum number of early reads that count. A single one may return the key's initial value.
 const EARLY_READS_MIN: usize = 2;
 
-/// The calls of a log, in the unit of its times and in that of its first duration.
+/// Statistics on the calls of a log, in the unit of its times and in that of its first duration.
 pub(super) struct Fit {
     /// For each client, the gaps between its calls in their order.
     gaps: Vec<Vec<Gap>>,
     median_duration: f64,
-    /// Whether a duration of 0 has probably lost its fraction. One in seconds, or without a unit, had decimals.
+    /// True if a duration of 0 has probably lost its fraction. A duration in seconds, or without a
+    /// unit, would have had decimals.
     may_be_cut: bool,
     count: usize,
-    /// From the first time to the last.
+    /// The time from the first call to the last.
     span: f64,
-    /// What the last digit of a time counts.
+    /// The value of the last digit of a time.
     tick: f64,
-    /// How many calls of one client may be open at once.
+    /// The number of calls of one client that may be open at once.
     threads: f64,
     /// For each read of a value that was written once, the gap from it to that write.
     until_writes: Vec<Gap>,
@@ -67,7 +71,8 @@ struct Call<'a> {
     duration: f64,
 }
 
-/// How many changes between neighbouring gaps a ratio explains better than the next smaller one, and how many worse.
+/// The number of changes between neighbouring gaps that a ratio explains better than the next
+/// smaller ratio, and the number that it explains worse.
 struct Votes {
     better: usize,
     worse: usize,
@@ -90,7 +95,7 @@ impl Fit {
         clock: &Clock,
         are_sessions: bool,
     ) -> Fit {
-        // A float has no room for the nanoseconds of today.
+        // Count from the first time, because a float cannot hold today's time in nanoseconds.
         let time_of = |record: &OpRecord| record.begin.or(record.end).unwrap_or(0);
         let zero = records.first().map_or(0, time_of);
         let mut calls = Vec::from_iter(with_durations(records).map(|(record, it)| {
@@ -119,7 +124,8 @@ impl Fit {
         }
     }
 
-    /// Whether most calls would last far beyond their client's next call, or beyond the whole log.
+    /// Returns true if most calls would last far beyond their client's next call, or beyond the
+    /// whole log.
     pub(super) fn is_too_long(&self, ratio: Ratio) -> bool {
         let (duration, span) = (
             self.median_duration * factor_of(ratio),
@@ -134,6 +140,8 @@ impl Fit {
         match self.share(ratio) {
             Some(share) => share > self.threads,
             None => {
+                // Without gaps of named clients, judge by the number of calls that would be open at
+                // once.
                 self.count > GAPS_MIN
                     && open_at_once > CLIENTS_MAX
                     && !self.reads_the_future(ratio - 1)
@@ -145,13 +153,13 @@ impl Fit {
         self.gaps.iter().map(Vec::len).sum::<usize>() >= GAPS_MIN
     }
 
-    /// Whether most calls would overlap their client's next call.
+    /// Returns true if most calls would overlap their client's next call.
     pub(super) fn has_overlaps(&self, ratio: Ratio) -> bool {
         self.share(ratio)
             .is_some_and(|it| it > SHARE_OF_SESSION_MAX)
     }
 
-    /// Whether the calls would take a noticeable part of their clients' time.
+    /// Returns true if the calls would take a noticeable part of their clients' time.
     pub(super) fn fills_gaps(&self, ratio: Ratio) -> bool {
         // Durations that are all 0 have been rounded.
         let duration = if self.median_duration == 0.0 && self.may_be_cut {
@@ -163,7 +171,8 @@ impl Fit {
         self.share(ratio).unwrap_or_else(estimate) >= SHARE_MIN
     }
 
-    /// Whether the clients may have spent next to no time in calls. Durations of 0 can be any fraction of a unit.
+    /// Returns true if the clients may have spent almost no time in calls. Durations of 0 can be
+    /// any fraction of a unit.
     pub(super) fn may_be_idle(&self, ratio: Ratio) -> bool {
         match self.share(ratio) {
             Some(share) => share < SHARE_MIN,
@@ -187,7 +196,8 @@ impl Fit {
         Some(median(shares)? * factor_of(ratio))
     }
 
-    /// Whether a longer call delays its client's next call by as much as this ratio says, beyond all doubt.
+    /// Returns true if a longer call delays its client's next call by as much as this ratio
+    /// predicts, beyond all doubt.
     pub(super) fn is_confirmed(&self, ratio: Ratio) -> bool {
         let Votes { better, worse } = self.votes(ratio);
         let is_unanimous = worse == 0 && better >= GAPS_MIN;
@@ -198,7 +208,7 @@ impl Fit {
         is_clear && self.fills_gaps(ratio) && self.is_refuted(ratio + 1)
     }
 
-    /// Whether that is more likely than not.
+    /// Returns true if the gaps make this ratio more likely than not.
     pub(super) fn is_favoured(&self, ratio: Ratio) -> bool {
         let Votes { better, worse } = self.votes(ratio);
         let is_snug = self
@@ -212,6 +222,8 @@ impl Fit {
         self.has_overlaps(ratio) || worse > 3 * better
     }
 
+    /// Compares how well this ratio and the next smaller one predict the changes between
+    /// neighbouring gaps.
     fn votes(&self, ratio: Ratio) -> Votes {
         let mut votes = Votes {
             better: 0,
@@ -220,6 +232,7 @@ impl Fit {
         for both in self.gaps.iter().flat_map(|it| it.windows(2)) {
             let change = both[1].length - both[0].length;
             let longer = both[1].duration - both[0].duration;
+            // A change below the clock's resolution shows nothing.
             if (longer * factor_of(ratio)).abs() < self.tick {
                 continue;
             }
@@ -233,7 +246,8 @@ impl Fit {
         votes
     }
 
-    /// Whether reads would end before the writes of their values begin, though not with the next larger ratio.
+    /// Returns true if reads would end before the writes of their values begin, though not with the
+    /// next larger ratio.
     pub(super) fn reads_the_future(&self, ratio: Ratio) -> bool {
         let count_early = |ratio| {
             let is_early = |it: &&Gap| it.duration * factor_of(ratio) + 2.0 * self.tick < it.length;
@@ -243,7 +257,7 @@ impl Fit {
     }
 }
 
-/// The calls are sorted by their times.
+/// Returns the gaps between each client's calls. The calls must be sorted by their times.
 fn gaps_of_clients(calls: &[Call<'_>]) -> Vec<Vec<Gap>> {
     let mut clients: HashMap<Process, (Call<'_>, Vec<Gap>)> = HashMap::new();
     for call in calls {
@@ -264,7 +278,7 @@ fn gaps_until_writes(calls: &[Call<'_>]) -> Vec<Gap> {
     let is_read = |call: &&Call<'_>| micro_name(&call.record.f) == Some("r");
     let (reads, updates): (Vec<&Call<'_>>, Vec<_>) = calls.iter().partition(is_read);
 
-    // A value that several calls have has no one write.
+    // A value that several updates have cannot be traced to one write, so it maps to `None`.
     let mut writes: HashMap<(&Option<Value>, &Value), Option<&Call<'_>>> = HashMap::new();
     for update in updates {
         let Some(value) = &update.record.value else {

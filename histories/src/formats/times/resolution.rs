@@ -11,24 +11,29 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{DECIMALS, RawTime, UNIT, decimals};
 use crate::{Process, Value};
 
-/// Programs leave out the zeros at the end of a number. It is no chance if this many times lack a digit.
+/// The number of times that must lack a digit to rule out chance. Programs leave out the zeros at
+/// the end of a number.
 const TIMES_MIN: u32 = 8;
 
-/// Nor if one lacks as many digits as lie between seconds and milliseconds.
+/// The number of missing digits that rules out chance in a single time: those between seconds and
+/// milliseconds.
 const DIGITS_OF_UNIT: u8 = 3;
 
-/// With fewer calls, a common factor of their times may be chance, or the taste of their author.
+/// The minimum number of calls for a common factor of their times to count. With fewer, it may be
+/// chance, or the author's taste.
 const CALLS_FOR_STEP_MIN: usize = 16;
 
-/// Nobody chooses a step that is no whole number of digits, so fewer times show one.
+/// The minimum number of times for an *odd* step, which is not a whole number of digits. Nobody
+/// chooses such a step, so fewer times show one.
 const TIMES_FOR_ODD_STEP_MIN: usize = 6;
 
-/// Rounded times fit any grid whose step is less than so many of their last digits.
+/// The minimum odd step, in last digits. Rounded times fit any grid with a smaller step.
 const ODD_STEP_MIN: RawTime = 3;
 
-/// A grid that random times would fit more often than this is no reason for a doubt.
+/// The highest probability that random times fit a grid, for the grid to count.
 const CHANCE_MAX: f64 = 0.01;
 
+/// Tracks how many decimals the times of a file have.
 #[derive(Debug, Default)]
 pub(in crate::formats) struct Resolution {
     finest: u8,
@@ -47,18 +52,18 @@ pub(super) struct TimedCall {
     pub(super) client: Option<Process>,
     pub(super) time: RawTime,
     pub(super) duration: RawTime,
-    /// What the last digit of its duration counts.
+    /// The value of the last digit of the duration.
     pub(super) last_digit: RawTime,
-    /// Durations that are written with different units have different digits.
+    /// The unit written after the duration. Durations with different units have different digits.
     pub(super) own_unit: u32,
 }
 
 /// The resolution of a file with durations.
 pub(super) struct Ticks {
     clock: RawTime,
-    /// What a time may have lost by its digits, beyond the step of its clock.
+    /// The precision that a time may have lost by its digits, beyond the step of its clock.
     lost_digit: RawTime,
-    /// That of the durations, for each client and unit.
+    /// The resolution of the durations, for each client and unit.
     roundings: FxHashMap<(Option<Process>, u32), RawTime>,
     /// A longer step of the clock that may also be the pace of the calls, or 0.
     pub(super) suspected_step: RawTime,
@@ -70,7 +75,8 @@ impl Ticks {
         self.in_whole_ticks(call.duration + self.roundings[&(call.client, call.own_unit)])
     }
 
-    /// By how much that may be too long. A duration that was rounded up has gained what the others have lost.
+    /// Returns the most by which `longest_span` may be too long. It is twice the rounding, because
+    /// a duration may have been rounded up.
     pub(super) fn slack(&self) -> RawTime {
         2 * self.in_whole_ticks(self.roundings.values().copied().max().unwrap_or(0))
     }
@@ -92,12 +98,13 @@ impl Resolution {
         self.finest > 0
     }
 
-    /// What the last digit of the finest time counts.
+    /// Returns the value of the last digit of the finest time.
     pub(super) fn finest_tick(&self) -> RawTime {
         tick_of(self.finest)
     }
 
-    /// `have_same_digits` says that durations are probably written like the times.
+    /// Infers the step of the clock and the rounding of the durations. `have_same_digits` says that
+    /// durations are probably written like the times.
     pub(super) fn infer_ticks(&self, calls: &[TimedCall], have_same_digits: bool) -> Ticks {
         let digit = self.finest_tick();
         let mut times = Vec::from_iter(calls.iter().map(|it| it.time));
@@ -105,7 +112,8 @@ impl Resolution {
         times.dedup();
         let gaps = Vec::from_iter(times.windows(2).map(|both| both[1] - both[0]));
 
-        // The step that times and durations share is no pace.
+        // A step that times and durations share comes from the clock, and not from the pace of the
+        // calls.
         let are_made_up = calls
             .iter()
             .all(|it| it.duration == calls[0].duration && it.duration > 0);
@@ -129,7 +137,8 @@ impl Resolution {
             suspected_step,
         };
 
-        // A paced client never begins twice at one time. Nor are calls paced to a thousandth of their gaps.
+        // A paced client never begins twice at one time, so a repeated time shows a coarse clock.
+        // Nor are calls paced to a thousandth of their gaps.
         let is_clocks = has_evidence && has_repeated_time(calls);
         let is_exact = has_evidence && times.len() < calls.len() && whole_step >= 1_000 * digit;
         let may_be_odd =
@@ -148,7 +157,8 @@ impl Resolution {
         let lasting = calls.iter().filter(|it| it.duration > 0);
         let has_spans = FxHashSet::from_iter(lasting.map(|it| it.client));
 
-        // Beside times with fractions, a 0 may also be a whole unit that was cut, unless their clock stands still.
+        // Next to times with fractions, a duration of 0 may also be a whole unit that was cut,
+        // unless the clock repeats a time.
         let has_only_zeros = calls.iter().any(|it| !has_spans.contains(&it.client));
         let are_whole = digit < UNIT && calls.iter().all(|it| it.last_digit >= UNIT);
         if have_same_digits && has_only_zeros && are_whole && !has_repeated_time(calls) {
@@ -156,7 +166,7 @@ impl Resolution {
         }
 
         for call in calls {
-            // Zeros have lost their decimals by now. Those of the times in their unit stand in.
+            // A parsed zero has lost its decimals, so use the clock's tick instead.
             let last_digit = match have_same_digits && !has_spans.contains(&call.client) {
                 true => ticks.clock,
                 false => call.last_digit,
@@ -168,8 +178,8 @@ impl Resolution {
         ticks
     }
 
-    /// The tick of each client whose times may be coarser than the finest digits of the file. `divisor` makes
-    /// it a time of events.
+    /// Returns the tick of each client whose times may be coarser than the finest digits of the
+    /// file. `divisor` converts it to the unit of events.
     pub(in crate::formats) fn coarse_clients(
         &self,
         suspected_step: RawTime,
@@ -214,7 +224,8 @@ fn has_repeated_time(calls: &[TimedCall]) -> bool {
     named.any(|it| latest.insert(it.client, it.time) == Some(it.time))
 }
 
-/// Whether the times of a long log may leave their grid, as they do while a clock is being adjusted.
+/// Says whether the times of a long log may leave their grid, as they do while a clock is being
+/// adjusted.
 #[derive(Clone, Copy, PartialEq)]
 enum Drift {
     None,
@@ -227,6 +238,7 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
         .iter()
         .min()
         .filter(|it| **it >= ODD_STEP_MIN * digit)?;
+    // Each gap narrows the range `least..most` of possible steps.
     let (mut least, mut most) = (shortest - digit, shortest + digit);
     let (mut distance, mut steps) = (0, 0);
     let mut chance = 1.0;

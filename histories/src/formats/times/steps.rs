@@ -12,10 +12,11 @@ use crate::formats::fields::OpRecord;
 use crate::formats::order::RealOrder;
 use crate::{Choice, History, Kind, Question};
 
-/// A clock is not set back more often during a test.
+/// The most often that a clock is plausibly set back during a test.
 const STEPS_MAX: usize = 2;
 
-/// After so many lines, a client that begins again at its first time is another thread of that name.
+/// The number of lines after which a client that restarts at its first time counts as another
+/// thread of that name.
 const LINES_OF_THREAD_MIN: usize = 8;
 
 #[derive(Debug, Default)]
@@ -31,7 +32,8 @@ struct Client {
     steps: usize,
     has_advanced: bool,
     first_step: Option<usize>,
-    /// How often its key, and its operation, have changed without a step back, or stayed at one.
+    /// For the key and for the operation, the number of lines where a change of it and a step back
+    /// did not coincide. With 0, the file is sorted by it.
     unexplained: [usize; 2],
 }
 
@@ -39,12 +41,13 @@ struct Client {
 struct Line {
     begin: RawTime,
     end: RawTime,
-    /// The hashes of its key and its operation, by which a file may be sorted.
+    /// The hashes of the line's key and operation, by which a file may be sorted.
     groups: [u64; 2],
 }
 
 impl ClockSteps {
-    /// A call that has not succeeded may have been logged when the test was over.
+    /// Looks for steps back among the successful calls. Any other call may have been logged when
+    /// the test was over.
     pub(in crate::formats) fn observe(&mut self, records: &[OpRecord]) {
         for record in records.iter().filter(|it| it.kind == Some(Kind::Ok)) {
             let (Some(client), Some(begin), Some(end)) =
@@ -70,7 +73,8 @@ impl ClockSteps {
         }
     }
 
-    /// Warns of a step, and doubts a violation.
+    /// If the clock seems to have been set back, adds a warning, and a question that applies to a
+    /// violation.
     pub(in crate::formats) fn ask(&self, history: &mut History) {
         let clients = || self.clients.values().filter(|it| it.steps > 0);
         let is_sorted_by = |group: usize| clients().all(|it| it.unexplained[group] == 0);

@@ -7,8 +7,8 @@
 use super::{are_lock_calls, clients_mut, operation_names};
 use crate::{Event, History, Kind, Value, synonyms};
 
-/// The workload that only one suite's operations fit, and the reason. Operations get the standard
-/// names of its object.
+/// Returns the workload and the reason, if the operations fit only one suite. Gives them the
+/// standard names of its object.
 pub(super) fn recognize(history: &mut History) -> Option<(&'static str, &'static str)> {
     let functions = operation_names(history);
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
@@ -28,7 +28,8 @@ pub(super) fn recognize(history: &mut History) -> Option<(&'static str, &'static
     None
 }
 
-/// Whether every call is `[nil value]`. Its completion has the version in place of nil.
+/// Returns true if every invocation is `[nil value]`. Its completion has the version in place of
+/// nil.
 fn has_versions(history: &History) -> bool {
     let mut calls = history
         .client_events()
@@ -56,7 +57,7 @@ pub(super) fn name_accounts(history: &mut History) {
     let longest = reads
         .filter_map(|read| read.value.as_list())
         .map(<[_]>::len);
-    // Otherwise the accounts are numbered in another way.
+    // If no read is long enough for the last account, the accounts are numbered in another way.
     if longest.max().is_none_or(|len| len as u64 <= last_account) {
         return;
     }
@@ -83,8 +84,8 @@ fn last_account(history: &History) -> Option<u64> {
     last
 }
 
-/// Removes the names that a lock answers. They name its holder, which the process does too. A number
-/// stays, because it may be a fencing token.
+/// Removes the names that a lock returns. They name its holder, which the process does too. A
+/// number stays, because it may be a fencing token.
 pub(super) fn forget_holders(history: &mut History) {
     // An argument may name the lock, so that the calls are not those of one object.
     let has_arguments = history
