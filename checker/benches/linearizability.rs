@@ -1,17 +1,19 @@
-//! How fast histories are judged: `cargo bench -p tribunal-checker --bench
-//! linearizability`, or with words after `--` only the rows whose
-//! name and number of operations hold one.
+//! Measures how fast histories are checked:
+//! `cargo bench -p tribunal-checker --bench linearizability`. Words after `--` select the rows
+//! whose name or number of operations contains one of them.
 //!
-//! Processor time of one thread, best of three (of what takes seconds, one), without
-//! reading a file: of the check alone, and before it of pairing events and of
-//! giving calls and values their numbers; and how much memory both took at most,
-//! beyond the history. `ENGINE=name` forces one engine. Clients think as long as
-//! an operation takes, on average, unless a row says that they are always busy;
-//! a failed cas is an observation. `80 operations` are small histories as a
-//! run with crashes records them; what a model checker asks about at every
-//! state is in the bench `tester` of the models. `online for long` (a minute)
-//! runs only if it is asked for. It says in the end which bars were missed, and fails if
-//! one was.
+//! Times are the processor time of one thread, without reading a file: the best of three, or a
+//! single run if it takes seconds. Each row shows the check itself, the preparation before it
+//! (pairing events, and numbering calls and values), and the peak memory of both beyond the
+//! history. `ENGINE=name` forces one engine.
+//!
+//! On average, clients think as long as an operation takes, unless a row says that they are always
+//! busy. A failed cas is an observation. `80 operations` are small histories as a run with crashes
+//! records them. The histories that a model checker asks about at every state are in the bench
+//! `tester` of the models. `online for long` takes a minute, and runs only if it is asked for.
+//!
+//! A *bar* is a target that a row must meet. The bench ends with the bars that were missed, and
+//! fails if there is one.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cmp::Reverse;
@@ -24,8 +26,7 @@ use nix::time::{ClockId, clock_gettime};
 use tribunal_checker::{Engine, Limits, Online, Options, Prepared, Spec, Verdict};
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Process, Value};
 
-/// The system's allocator; it counts what is held, and the most since that was
-/// last asked.
+/// The system's allocator, with counts of the bytes in use and of their peak.
 struct Counted;
 
 #[global_allocator]
@@ -41,7 +42,7 @@ impl Counted {
         }
     }
 
-    /// Forgets what was held at most before; how much is held now.
+    /// Resets the peak, and returns the bytes in use.
     fn restart() -> usize {
         let held = HELD.load(Ordering::Relaxed);
         HELD_MOST.store(held, Ordering::Relaxed);
@@ -49,49 +50,49 @@ impl Counted {
     }
 }
 
-// SAFETY: all is left to the system's allocator.
+// SAFETY: every call is passed on to the system's allocator.
 unsafe impl GlobalAlloc for Counted {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         Counted::took(layout.size());
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         Counted::took(layout.size());
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.alloc_zeroed(layout) }
     }
 
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         Counted::took(size);
         HELD.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.realloc(block, layout, size) }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
         HELD.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.dealloc(block, layout) }
     }
 }
 
-/// How clients behave.
+/// The behaviour of the clients in a generated history.
 #[derive(Clone, Copy)]
 struct Load {
     operations: usize,
     clients: u64,
     keys: u64,
-    /// How many values are written; all distinct if none.
+    /// The number of distinct values that are written; `None` if every write has its own.
     values: Option<u64>,
-    /// Reads, writes, cas and appends, in parts.
+    /// The relative weights of reads, writes, cas and appends.
     mix: [u64; 4],
-    /// Mean time between operations, as a share of the mean of one.
+    /// The mean time between operations, as a share of an operation's mean duration.
     think: f64,
-    /// How many operations in a thousand crash.
+    /// The number of operations in a thousand that crash.
     crashed: u64,
-    /// Whether a read near the end is corrupted.
+    /// True if a read near the end is corrupted.
     bad: bool,
 }
 
@@ -113,7 +114,7 @@ const DISTINCT: Load = Load {
     ..FIVE
 };
 
-/// What is to be met, and what was not.
+/// The targets that were missed.
 #[derive(Default)]
 struct Bars {
     missed: Vec<String>,
@@ -160,7 +161,7 @@ fn main() -> ExitCode {
     let is_asked =
         |name: &str| words.is_empty() || words.iter().any(|word| format!("{name};").contains(word));
     let mut bars = Bars::default();
-    // What one of them takes, at ten times as many operations each.
+    // The times of the row `GROWS`, each with ten times as many operations as the one before.
     let mut decades: Vec<f64> = Vec::new();
     println!(
         "{:52} {:>10} {:>10} {:>10} {:>7} {:>7}  verdict",
@@ -352,11 +353,11 @@ fn processor_time() -> Duration {
     Duration::from(time)
 }
 
-/// What judging took.
+/// The cost and the verdict of one check.
 struct Judged {
     checking: Duration,
     preparing: Duration,
-    /// Bytes beyond the history, at most.
+    /// The peak memory beyond the history, in bytes.
     held: usize,
     operations: usize,
     verdict: &'static str,
@@ -396,7 +397,8 @@ fn judge(history: &History, engine: Option<Engine>) -> Judged {
     }
 }
 
-/// Judges such a history, best of three unless that is long; what that took, in ms.
+/// Checks a history of this load, and returns the time in ms: the best of three, unless one run is
+/// long.
 fn row(name: &str, load: &Load, bar: Option<f64>, engine: Option<Engine>, bars: &mut Bars) -> f64 {
     let history = generate(load);
     let mut judged = judge(&history, engine);
@@ -434,8 +436,8 @@ fn row(name: &str, load: &Load, bar: Option<f64>, engine: Option<Engine>, bars: 
     ms(judged.checking)
 }
 
-/// A hundred keys, by one thread and by two: time that passes, best of five taken
-/// in turns.
+/// Checks a hundred keys with one thread and with two. Measures elapsed time, as the best of five
+/// alternating runs.
 fn two_threads(bars: &mut Bars) {
     let history = generate(&Load {
         operations: 1_000_000,
@@ -464,8 +466,8 @@ fn two_threads(bars: &mut Bars) {
     );
 }
 
-/// A history of ten clients on one key, of so many values or each written once,
-/// judged as it comes, over and over: what is held must not grow with it.
+/// Feeds a history of ten clients on one key to the live checker, over and over. Its memory must
+/// not grow. The history has `values` distinct values, or writes each value once.
 fn online(values: Option<u64>, operations: usize, times: u64, bars: &mut Bars) {
     let load = if values.is_some() { FIVE } else { DISTINCT };
     let mut history = generate(&Load {
@@ -473,7 +475,7 @@ fn online(values: Option<u64>, operations: usize, times: u64, bars: &mut Bars) {
         clients: FIVE.clients,
         ..load
     });
-    // So that it can begin anew.
+    // End with a write of nil, so that the history can be repeated.
     let Some(last) = history.events.last().cloned() else {
         return;
     };
@@ -515,8 +517,7 @@ fn online(values: Option<u64>, operations: usize, times: u64, bars: &mut Bars) {
     }
 }
 
-/// A thousand histories of eighty operations, one in twelve of them of unknown
-/// outcome.
+/// Checks a thousand histories of eighty operations, of which one in twelve has an unknown outcome.
 fn many(bars: &mut Bars) {
     let mut times: Vec<Duration> = Vec::new();
     let mut valid = 0;
@@ -571,18 +572,18 @@ impl Random {
         self.next() % bound.max(1)
     }
 
-    /// A time with this mean, of what happens at random.
+    /// Returns an exponentially distributed time with this mean.
     fn exponential(&mut self, mean: f64) -> f64 {
         let share = (self.next() % (1 << 40)) as f64 / (1_u64 << 40) as f64;
         -mean * (1.0 - share).ln()
     }
 }
 
-/// What happens at a time; times are in billionths.
+/// An event of the simulation. Its times are in billionths.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Happening {
     Invoke(u64),
-    /// An operation takes effect; whether it crashed.
+    /// An operation takes effect. The flag is true if it crashed.
     Effect(usize, bool),
     Complete(usize),
 }
@@ -595,7 +596,8 @@ struct Asked {
     answer: Option<Value>,
 }
 
-/// An atomic object is stepped at a random moment within each operation.
+/// Generates a history in which each operation takes effect atomically, at a random moment while it
+/// runs.
 fn generate_from(load: &Load, seed: u64) -> History {
     const UNIT: f64 = 1e9;
     let mut random = Random(0x2545_f491_4f6c_dd1d ^ (seed + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
@@ -708,7 +710,7 @@ fn draw(
     }
 }
 
-/// What is answered; none if a cas does not match.
+/// Applies an operation, and returns its response; `None` if a cas does not match.
 fn carry_out(operation: &Asked, held: &mut [Value]) -> Option<Value> {
     let held = &mut held[operation.key as usize];
     match (operation.f, &operation.value) {
@@ -738,8 +740,8 @@ fn record(events: &mut Vec<Event>, now: u64, operation: &Asked, kind: Kind) {
     });
 }
 
-/// Lets a read of the last tenth see what was there long before, or another of
-/// few values.
+/// Makes a read in the last tenth of the history return a much older value, or another one if there
+/// are few values.
 fn corrupt(load: &Load, events: &mut [Event]) {
     let first = events.len() * 9 / 10;
     let mut reads = events

@@ -1,10 +1,10 @@
-//! How fast monitors decide: `cargo bench -p tribunal-checker --bench monitors`.
+//! Measures how fast monitors decide: `cargo bench -p tribunal-checker --bench monitors`.
 //!
-//! Histories of simulated objects and 16 clients that never pause, one thread,
-//! best of three (of the longest, one). Each once as it is, and once of an
-//! object that goes wrong half way. Milliseconds are those of the monitor
-//! alone. Peeks at stacks and priority queues reach their monitors only through `check`, so the rows
-//! that say "checked" include encoding, replay and the counterexample.
+//! The histories come from simulated objects with 16 clients that never pause. Times are from one
+//! thread: the best of three, or a single run for the longest. Each object is measured once
+//! correct, and once going wrong half way. The milliseconds are those of the monitor only. Peeks at
+//! stacks and priority queues reach their monitors only through `check`, so the rows that say
+//! "checked" include encoding, replay and the counterexample.
 
 use std::time::{Duration, Instant};
 
@@ -121,7 +121,7 @@ fn with_and_without_peeks<C: SimContainer>(
     }
 }
 
-/// Each operation gets a client of its own.
+/// Converts intervals into a history in which each operation has a client of its own.
 fn to_history<O>(intervals: &[Interval<O>], spell: impl Fn(&O) -> Spelling) -> History {
     let mut events = Vec::new();
     for (client, interval) in (0..).zip(intervals) {

@@ -1,6 +1,6 @@
-//! How fast texts of 100,000 transactions are read and judged, best of three:
-//! `cargo bench -p tribunal-checker --bench transactions`. With `-- 1000000 "Lists, Snapshot:"`
-//! they have so many, and only rows with such a name are measured.
+//! Measures how fast files of 100,000 transactions are read and checked, as the best of three:
+//! `cargo bench -p tribunal-checker --bench transactions`. With `-- 1000000 "Lists, Snapshot:"` the
+//! files have a million, and only rows with such a name are measured.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use tribunal_checker::{Limits, Verdict};
 use tribunal_histories::generate::transactions::{Isolation, Object, Shape, history};
 use tribunal_histories::{Event, History, Kind, ReadOptions, WriteFormat, transactions};
 
-/// Each is measured.
+/// The levels that are measured.
 const LEVELS: [&str; 6] = [
     "read-committed",
     "read-atomic",
@@ -48,7 +48,7 @@ fn main() {
             let mut text = Vec::new();
             let written = made(object, isolation, count).write_as(WriteFormat::Edn, &mut text);
             written.expect("a text in memory");
-            // Jepsen's have no header.
+            // Jepsen's files have no header.
             let header = text.iter().position(|&byte| byte == b'\n').expect("a line");
             std::fs::write(&path, &text[header + 1..]).expect("a file");
             for level in levels {
@@ -59,8 +59,8 @@ fn main() {
     }
 }
 
-/// 20 clients, 100 keys at a time of at most 32 writes each, 1 to 4
-/// micro-operations, 1 in 100 of unknown outcome.
+/// Generates a history with 20 clients, 100 keys at a time of at most 32 writes each, and 1 to 4
+/// micro-operations per transaction. One in 100 has an unknown outcome.
 fn made(object: Object, isolation: Isolation, count: usize) -> History {
     let shape = Shape {
         processes: 20,

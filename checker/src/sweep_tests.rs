@@ -1,7 +1,8 @@
-//! Checks of very many histories: a part of them for every commit, all of them in a long sweep.
+//! A macro for tests on very many histories. A part of them runs for every commit, and all of them
+//! as a slow test.
 
-/// Makes two tests of functions that are told to check one history in so many. With `as sweeps`, the
-/// part is too slow for `cargo test`.
+/// Makes two tests from each function, which takes `n` and checks one history in `n`. With
+/// `as sweeps`, even the part is too slow for `cargo test`.
 macro_rules! swept {
     ($($check:ident: 1 in $part:literal $(as $sweeps:ident)?;)+) => {$(
         mod $check {

@@ -1,5 +1,5 @@
-//! A search ends when it holds as many bytes as it may: what it says that it
-//! holds is what the allocator gave out.
+//! Tests that checks keep their memory limits, by comparing the memory that they report with what
+//! the allocator gave out.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use tribunal_checker::{Engine, Limits, Online, Options, Prepared, Spec, Verdict};
 use tribunal_histories::{Event, Header, History, Kind, Process, Value};
 
-/// The system's allocator; it counts what is held, and the most so far.
+/// The system's allocator, with counts of the bytes in use and of their peak.
 struct Counted;
 
 #[global_allocator]
@@ -21,50 +21,50 @@ fn took(bytes: usize) {
     HELD_MOST.fetch_max(held, Ordering::Relaxed);
 }
 
-// SAFETY: all is left to the system's allocator.
+// SAFETY: every call is passed on to the system's allocator.
 unsafe impl GlobalAlloc for Counted {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         took(layout.size());
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn realloc(&self, place: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         HELD.fetch_sub(layout.size(), Ordering::Relaxed);
         took(size);
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.realloc(place, layout, size) }
     }
 
     unsafe fn dealloc(&self, place: *mut u8, layout: Layout) {
         HELD.fetch_sub(layout.size(), Ordering::Relaxed);
-        // SAFETY: the caller's.
+        // SAFETY: the caller upholds the contract of this method.
         unsafe { System.dealloc(place, layout) }
     }
 }
 
-/// So many clients are at work at once.
+/// The number of concurrent clients.
 const CLIENTS: usize = 25;
 
-/// What an object holds: elements in a row, and registers.
+/// The state of an object: a sequence of elements, and registers.
 #[derive(Default)]
 struct Held {
     row: Vec<i64>,
     registers: BTreeMap<i64, i64>,
 }
 
-/// Does what is asked; the answer.
+/// Applies an operation, and returns its response.
 type Does = fn(&mut Held, &str, &Value) -> Value;
 
 /// An operation in progress.
 struct Open {
     f: &'static str,
     argument: Value,
-    /// Once it took effect.
+    /// The response, once the operation took effect.
     answer: Option<Value>,
 }
 
-/// Small numbers that look like chance, always the same.
+/// Small random numbers that are the same in every run.
 struct Numbers(u64);
 
 impl Numbers {
@@ -75,7 +75,8 @@ impl Numbers {
     }
 }
 
-/// Many clients at once on so many values; an answer near the end is wrong.
+/// Generates a history of many concurrent clients with `values` distinct values. A response near
+/// the end is wrong.
 fn hard(asks: &[&'static str], values: usize, does: Does) -> History {
     let mut numbers = Numbers(1);
     let mut held = Held::default();
@@ -139,7 +140,7 @@ fn takes_nothing(f: &str) -> bool {
     take.contains(&f)
 }
 
-/// Another answer of the same kind.
+/// Returns another response of the same kind.
 fn wrong(said: &Value) -> Value {
     match said {
         Value::List(_) => Value::List(vec![Value::Int(-1)]),
@@ -218,7 +219,7 @@ fn does_transactions(held: &mut Held, _: &str, argument: &Value) -> Value {
     Value::List(micros.iter().map(one).collect())
 }
 
-/// What a log is asked: read seldom, since a read tells all that was done.
+/// The mix of operations on a log. Reads are rare, because a read reveals the whole order.
 const LOG: [&str; 200] = {
     let mut asks = ["append"; 200];
     asks[0] = "read";
@@ -228,7 +229,7 @@ const LOG: [&str; 200] = {
 const LIMIT: usize = 8 << 20;
 
 mod long_sweeps {
-    /// Never runs beside the test above: ignored tests are run on their own.
+    /// Never runs at the same time as the test above: ignored tests are run on their own.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn no_check_of_any_object_holds_more_than_it_may() {
@@ -269,7 +270,7 @@ fn check_every_object() {
         sorts_within_limits(spec, put, get);
     }
 
-    // What is over is forgotten while a history goes on.
+    // The live checker forgets finished operations while a history goes on.
     for (spec, put, get) in [
         (Spec::Register, "write", "read"),
         (Spec::Queue, "enqueue", "dequeue"),
@@ -279,13 +280,13 @@ fn check_every_object() {
     }
 }
 
-/// A search that is too hard ends at its limit.
+/// Asserts that a search that is too hard ends at its memory limit.
 fn searches_within_limit(spec: Spec, asks: &[&'static str], does: Does) {
-    // Of a set which elements are there is all that there is to know.
+    // A set's state is only which elements it has, so it needs more values to be hard.
     let values = if spec == Spec::Set { 12 } else { 3 };
     let history = hard(asks, values, does);
     let mut options = Options::new(spec);
-    // Sorting would decide.
+    // Force the search, because sorting would decide a log at once.
     options.engine = (spec == Spec::Log).then_some(Engine::Frontier);
     options.limits = Limits {
         time: None,
@@ -305,12 +306,12 @@ fn searches_within_limit(spec: Spec, asks: &[&'static str], does: Does) {
     assert!(most <= LIMIT + LIMIT / 10, "{spec}: {most} bytes");
     // A table that is about to grow counts three times.
     assert!(most >= LIMIT / 4, "{spec}: {most} bytes");
-    // Nothing of it is held any more but what the history itself takes.
+    // The search's memory is freed; only the history's remains.
     let left = HELD.load(Ordering::Relaxed).saturating_sub(held);
     assert!(left < LIMIT / 100, "{spec}: {left} bytes are left");
 }
 
-/// What one key held serves the next.
+/// Asserts that the memory of one key is reused for the next.
 fn reuses_memory_between_keys() {
     let history = appended_texts();
     let mut options = Options::new(Spec::Kv);
@@ -327,7 +328,7 @@ fn reuses_memory_between_keys() {
     assert!(left < LIMIT / 100, "{left} bytes are left");
 }
 
-/// Values that are put in once and seen once, by two clients at once.
+/// Generates values that are added once and seen once, by two concurrent clients.
 fn simple<'a>(put: &'a str, get: &'a str, rounds: u64) -> impl Iterator<Item = Event> + 'a {
     let rounds = (0..rounds).flat_map(move |round| {
         let value = Value::Int(1 + round as i64);
@@ -361,7 +362,7 @@ fn simple<'a>(put: &'a str, get: &'a str, rounds: u64) -> impl Iterator<Item = E
         })
 }
 
-/// What is decided by sorting says what it holds as well.
+/// Asserts that the checks which decide by sorting also report their memory.
 fn sorts_within_limits(spec: Spec, put: &str, get: &str) {
     let history = History::new(Header::new("register"), simple(put, get, 15_000).collect());
     let mut options = Options::new(spec);
@@ -400,7 +401,8 @@ fn sorts_within_limits(spec: Spec, put: &str, get: &str) {
     );
 }
 
-/// Judges a long history of values that are put in once and seen once.
+/// Checks a long history live, in which each value is added once and seen once. Memory must stay
+/// small.
 fn forgets_what_is_over(spec: Spec, put: &str, get: &str) {
     const MOST: usize = 2 << 20;
     let held = HELD.load(Ordering::Relaxed);
@@ -422,8 +424,8 @@ fn forgets_what_is_over(spec: Spec, put: &str, get: &str) {
     );
 }
 
-/// Keys to which one text after the other is appended: each holds all that it held
-/// before, once more.
+/// Generates keys to which one text after another is appended, so that each state repeats all
+/// earlier text.
 fn appended_texts() -> History {
     let mut events = Vec::new();
     for key in 0..20 {
@@ -451,7 +453,7 @@ fn appended_texts() -> History {
 mod sweeps {
     use super::*;
 
-    /// One test, since what others hold would count.
+    /// This is a single test, because the memory of concurrent tests would be counted too.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn no_check_holds_more_than_it_may() {

@@ -1,5 +1,5 @@
-//! The checkers against the definitions, on random histories of a few
-//! operations, and what implies what.
+//! Compares the consistency checkers with their definitions on small random histories, and tests
+//! the implications between properties.
 
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Nil, Process, Value};
 
@@ -20,18 +20,19 @@ impl Random {
     }
 }
 
-/// What histories are drawn from.
+/// The parameters of a random history.
 #[derive(Clone, Copy)]
 struct Shape {
     operations: usize,
     sessions: usize,
     keys: usize,
-    /// Values are of so many; all distinct, if of none.
+    /// The number of distinct values; with 0, every write has its own.
     values: usize,
     cas: bool,
 }
 
-/// A history of random answers, that were all written if not to that key.
+/// Generates a history with random responses. Each returned value was written, though perhaps to
+/// another key.
 fn draw(random: &mut Random, shape: Shape) -> History {
     let mut header = Header::new("register");
     if random.below(2) == 0 {
@@ -89,7 +90,7 @@ fn draw(random: &mut Random, shape: Shape) -> History {
         event.kind = match random.below(12) {
             0 => Kind::Fail,
             1 => Kind::Info,
-            // It never ends.
+            // The operation never ends.
             2 => {
                 process[client] += shape.sessions as u64;
                 continue;
@@ -113,7 +114,7 @@ fn draw(random: &mut Random, shape: Shape) -> History {
         }
         events.push(event);
     }
-    // Reads of what is written later, now and then.
+    // Sometimes make a read return a value that is written later.
     if let Some(last) = events.len().checked_sub(1).filter(|_| random.below(8) == 0) {
         let at = random.below(last + 1);
         if events[at].f == "read" && events[at].kind == Kind::Ok {
@@ -124,7 +125,7 @@ fn draw(random: &mut Random, shape: Shape) -> History {
     History::new(header, events)
 }
 
-/// A history as it is written.
+/// Formats a history as its file.
 fn shown(history: &History) -> String {
     let mut bytes = Vec::new();
     history.write(&mut bytes).expect("written");
@@ -143,7 +144,7 @@ fn options() -> Options {
     }
 }
 
-/// What is concluded, by the property's own checker alone.
+/// Returns the verdict of the property's own checker, without help from the others.
 fn alone(history: &History, property: Property) -> Option<bool> {
     let operations = history.operations().expect("operations");
     let acts = OpTable::new(history, &operations, Nil::Initial).expect("registers");
@@ -228,7 +229,7 @@ const SHAPES: [Shape; 4] = [
     },
 ];
 
-/// Compares with the definition, of so many histories of each shape.
+/// Compares the checker with the definition, on `histories` histories of each shape.
 fn agrees(property: Property, histories: usize, shrink: usize) {
     for (number, mut shape) in SHAPES.into_iter().enumerate() {
         shape.operations -= shrink;
@@ -355,7 +356,7 @@ fn the_smallest_k_is_as_defined(part: usize) {
     }
 }
 
-/// What implies what, of all histories.
+/// Pairs of properties of which the first implies the second, in every history.
 const IMPLIED: [(Property, Property); 13] = [
     (Property::Sequential, Property::PerKeySequential),
     (Property::Sequential, Property::CausalConvergence),
@@ -404,7 +405,7 @@ fn a_weaker_property_holds_where_a_stronger_one_does(part: usize) {
                 differ[place] += usize::from(both == (Some(false), Some(true)));
             }
         }
-        // A part of the histories is too few for every pair to differ.
+        // Only the full sweep has enough histories for every pair to differ.
         if part == 1 && shape.keys > 1 && shape.values == 0 {
             assert!(differ.iter().all(|count| *count > 0), "{differ:?}");
         }

@@ -1,5 +1,5 @@
-//! Histories that have one property and not the next stronger one, and what
-//! witnesses say.
+//! Example histories that have one property but not the next stronger one, and the texts of their
+//! witnesses.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use super::{Options, Property, check};
 use crate::linearizability::Limits;
 use crate::verdict::Verdict;
 
-/// Events in words: `0 w x 1` is a write of 1 to x by process 0 from one event
-/// to the next, `0 r x 1` a read, `0 c x 1 2` a cas; 0 is nothing. With `<` it
-/// only begins, and `0 >` ends what process 0 has begun; with `?` it ends as
+/// Builds a history from one line per operation. `0 w x 1` is a write of 1 to x by process 0, which
+/// completes at once. `0 r x 1` is a read, and `0 c x 1 2` a cas. The value 0 means nil. With `<`
+/// the operation only begins, and `0 >` ends the one that process 0 began. With `?` it ends as
 /// info, and with `!` it fails.
 fn history(lines: &[&str]) -> History {
     let mut events: Vec<Event> = Vec::new();
@@ -52,7 +52,7 @@ fn history(lines: &[&str]) -> History {
     History::new(Header::new("register"), events)
 }
 
-/// What is called, with which value, and what is returned.
+/// Parses an operation into its name, its argument and its result.
 fn operation(words: &[&str]) -> (&'static str, Value, Value) {
     let value = |word: &str| match word.parse::<i64>().expect("a value") {
         0 => Value::Null,
@@ -87,7 +87,7 @@ fn verdict(lines: &[&str], property: Property) -> Option<bool> {
     }
 }
 
-/// Has these properties, and not those.
+/// Asserts that a history has the properties in `has`, and none of those in `lacks`.
 fn divides(lines: &[&str], has: &[Property], lacks: &[Property]) {
     for &property in has {
         assert_eq!(
@@ -118,13 +118,13 @@ fn sequential_and_not_linearizable() {
 
 #[test]
 fn per_key_sequential_and_not_sequential() {
-    // The store buffer's: neither sees the other's write.
+    // The store buffer example: neither process sees the other's write.
     divides(
         &["0 w x 1", "1 w y 1", "0 r y 0", "1 r x 0"],
         &[PerKeySequential, CausalConvergence, CausalMemory],
         &[Sequential],
     );
-    // And one that is not even causal.
+    // A history that is not even causal.
     divides(
         &["0 w x 1", "0 w y 1", "1 r y 1", "1 r x 0"],
         &[
@@ -139,13 +139,13 @@ fn per_key_sequential_and_not_sequential() {
 
 #[test]
 fn the_three_strengths_of_causal() {
-    // Figure 3 of Bouajjani et al. has their like.
+    // Figure 3 of Bouajjani et al. has similar histories.
     divides(
         &["0 w x 1", "1 w x 2", "0 r x 2", "1 r x 1"],
         &[CausalMemory, Causal],
         &[CausalConvergence, PerKeySequential, ReadYourWrites],
     );
-    // A session that changes its mind.
+    // A session that sees the writes first in one order, and then in the other.
     divides(
         &["0 w x 1", "1 w x 2", "2 r x 1", "2 r x 2", "2 r x 1"],
         &[Causal, ReadYourWrites],
@@ -183,9 +183,9 @@ fn each_session_guarantee_and_no_other() {
         &["0 w x 1", "1 r x 1", "1 w y 1", "2 r y 1", "2 r x 0"],
         &[WritesFollowReads],
     );
-    // Its own order of writes is not given up.
+    // A session must see its own writes in their order.
     lacking(&["0 w x 1", "0 w x 2", "0 r x 1"], &[ReadYourWrites]);
-    // Who reads backwards has neither of those that include it.
+    // Reading backwards also violates the two guarantees that include monotonic reads.
     for backwards in [
         &["0 w x 1", "1 r x 1", "1 r x 0"][..],
         &["0 w x 1", "0 w x 2", "1 r x 2", "1 r x 1"],
@@ -199,7 +199,7 @@ fn each_session_guarantee_and_no_other() {
 
 #[test]
 fn regular_and_safe() {
-    // New and then old while the write goes on.
+    // A read of the new value and then of the old one, while the write is in progress.
     divides(
         &["0 w x 1", "0 w x 2 <", "1 r x 2", "1 r x 1", "0 >"],
         &[Regular, Safe],
@@ -210,8 +210,8 @@ fn regular_and_safe() {
         &[Safe],
         &[Regular],
     );
-    // A write of unknown outcome may take effect for ever, and is not known
-    // to have replaced anything.
+    // A write of unknown outcome may take effect at any later time, and is not known to have
+    // replaced anything.
     divides(
         &["0 w x 1", "1 w x 2 ?", "2 r x 2", "2 r x 1"],
         &[Regular, Safe],
@@ -279,7 +279,7 @@ fn values_mean_what_the_header_and_the_options_say() {
         assert!(!judged(&after, None, property), "{property}");
         assert!(judged(&after, Some(Nil::Unknown), property), "{property}");
         assert!(judged(&first, None, property), "{property}");
-        // The weaker ones leave such a cas out, and find no order either.
+        // The weaker properties leave such a cas out, and find no order either.
         assert!(!judged(&failed, None, property), "{property}");
     }
 }
@@ -308,14 +308,14 @@ fn who_gives_up_says_so() {
             (!is_quick, !is_quick),
             "{property}"
         );
-        // A bound that every history keeps is none.
+        // The reason must not quote a bound on k that every history meets.
         if let Verdict::Unknown(limit) = &report.verdict {
             assert!(!limit.reason.contains("smallest k"), "{limit}");
         }
     }
 }
 
-/// What the witness says.
+/// Asserts the text of the witness.
 fn says(lines: &[&str], property: Property, expected: &Expect) {
     let report = check(&history(lines), property, &Options::default()).expect("a history");
     match report.verdict {

@@ -1,5 +1,5 @@
-//! Keys to which lists' elements and texts are appended, against brute force:
-//! what is appended can be told apart in several ways or in none.
+//! Compares the checker with brute force on keys with appends to lists and texts. A value may split
+//! into its appends in several ways, or in none.
 
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Process, Value};
 
@@ -9,10 +9,10 @@ use crate::monitors::simulation::Random;
 use crate::spec::Spec;
 use crate::verdict::Verdict;
 
-/// So many histories; `ORACLE_HISTORIES=1000000 cargo test append_tests` tries more.
+/// The number of histories; `ORACLE_HISTORIES=1000000 cargo test append_tests` tries more.
 const HISTORIES: u64 = 30_000;
 
-/// What a key can hold, and what is appended to it.
+/// The values that are written to a key, and those that are appended to it.
 struct Words {
     written: Vec<Value>,
     appended: Vec<Value>,
@@ -34,7 +34,8 @@ impl Words {
         }
     }
 
-    /// One of some that tell more or less of what was appended.
+    /// Picks one of several sets of values, which differ in how much a read reveals about the
+    /// appends.
     fn any(random: &mut Random) -> Self {
         match random.below(4) {
             0 => Words::texts(["", "a", "ab"], ["a", "b", "ab"]),
@@ -49,7 +50,7 @@ fn one_of<'a>(random: &mut Random, of: &'a [Value]) -> &'a Value {
     &of[random.below(of.len() as u64) as usize]
 }
 
-/// What appending leaves; none if that cannot be.
+/// Returns the value after an append; `None` if the append is impossible.
 fn appended(state: &Value, last: &Value) -> Option<Value> {
     Some(match (state, last) {
         (Value::Null, Value::Text(_)) => last.clone(),
@@ -72,11 +73,11 @@ struct Client {
 struct Open {
     f: &'static str,
     argument: Value,
-    /// What was answered once it took effect.
+    /// The outcome and the response, once the operation took effect.
     said: Option<(Kind, Value)>,
 }
 
-/// A history of one key in which some answers are wrong.
+/// Generates a history of one key in which some responses are wrong.
 fn any_history(random: &mut Random) -> History {
     let words = Words::any(random);
     let mut header = Header::new("kv");
@@ -190,7 +191,8 @@ fn any_history(random: &mut Random) -> History {
     History::new(header, events)
 }
 
-/// Only behind the write that nobody reads is what the cas avoids not there.
+/// The cas can fail only if the append follows the write that no client reads, so the search must
+/// place that write.
 #[test]
 fn a_write_of_use_to_what_is_appended_and_avoided_later_is_placed() {
     let text = |value: &str| Value::from(value);
@@ -224,7 +226,7 @@ fn a_write_of_use_to_what_is_appended_and_avoided_later_is_placed() {
     }
 }
 
-/// Whether a history is said to be valid.
+/// Returns true if the checker finds a history valid.
 fn says(history: &History) -> bool {
     let options = Options {
         limits: Limits {

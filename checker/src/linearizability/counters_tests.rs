@@ -1,4 +1,4 @@
-//! Evidence against objects that count and against logs, compared with brute force.
+//! Compares the evidence against counting objects and logs with brute force.
 
 use tribunal_histories::{History, Nil, Value};
 
@@ -24,9 +24,9 @@ const HISTORIES: usize = 4_000;
 #[derive(Debug, Default)]
 struct Counts {
     refuted: usize,
-    /// The number of histories that two answers, or one and the initial value, refute.
+    /// The number of histories that two responses, or one and the initial value, refute.
     bounded: usize,
-    /// The number of these that two answers refute, whatever the initial value.
+    /// The number of those histories that two responses refute, whatever the initial value.
     by_two: usize,
 }
 
@@ -39,7 +39,7 @@ fn states<S: Recorded>(spec: Spec, history: &History) -> Vec<S::State> {
             .flat_map(|version| ["null", "1", "2", "9"].map(|it| format!("[{version},{it}]")))
             .map(read)
             .collect(),
-        // The prefixes of all answers.
+        // The prefixes of all responses.
         _ => {
             let events = history.events.iter();
             let lists = events.filter_map(|event| match &event.value {

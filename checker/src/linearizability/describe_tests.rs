@@ -1,4 +1,4 @@
-//! Witnesses of every kind of object, as people read them.
+//! Tests the text of the witnesses for every kind of object.
 
 use expect_test::{Expect, expect};
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Process, Value};
@@ -128,7 +128,7 @@ fn faults_are_drawn_below_the_lanes() {
 
 #[test]
 fn what_was_appended_is_told_once() {
-    // "ab" is seen as the beginning of what was read, "ba" by nobody.
+    // "ab" is the beginning of the value that was read, and "ba" is not.
     let text = r#"
         0 invoke append "a"
         1 append "b" -> null

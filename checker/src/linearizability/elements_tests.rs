@@ -1,4 +1,4 @@
-//! What is said of the elements of an object, against brute force.
+//! Compares with brute force the refutations that need only a few elements of an object.
 
 use tribunal_histories::{History, Kind, Nil, Value};
 
@@ -16,20 +16,19 @@ use crate::monitors::simulation::Random;
 use crate::spec::{Spec, by_type};
 use crate::specification::Recorded;
 
-/// So many of each specification.
+/// The number of histories of each specification.
 const HISTORIES: usize = 3_000;
 
-/// How many histories have no order, and of how many some elements show it.
+/// The number of histories without an order, and of those that a few elements refute.
 #[derive(Debug, Default)]
 struct Counts {
     refuted: usize,
     by_elements: usize,
-    /// Of how many of these by fewer than all calls.
+    /// The number of those that are refuted by fewer than all calls.
     by_fewer: usize,
 }
 
-/// What is said of these elements: of what was read they alone, and of an append not
-/// where the entry is.
+/// Restricts a history to these elements: reads return only them, and appends lose their positions.
 fn of_elements(history: &History, elements: &[Value]) -> History {
     let mut history = history.clone();
     for event in history.events.iter_mut().filter(|it| it.kind == Kind::Ok) {
@@ -42,8 +41,8 @@ fn of_elements(history: &History, elements: &[Value]) -> History {
     history
 }
 
-/// Asserts that elements are enough only where there is no order, and that the
-/// evidence that comes of them holds.
+/// Asserts that elements refute only histories without an order, and that the resulting evidence
+/// holds.
 fn agree<S: Recorded>(spec: Spec, histories: usize) -> Counts {
     let limits = Limits::default();
     let mut random = Random(spec.place() + 5);
@@ -66,7 +65,7 @@ fn agree<S: Recorded>(spec: Spec, histories: usize) -> Counts {
             continue;
         };
         counts.refuted += usize::from(!expected);
-        // Whoever is to blame.
+        // Blame a random call.
         let blamed = random.below(calls.len().max(1) as u64) as u32;
         let blamed: Vec<u32> = calls
             .get(blamed as usize)
@@ -84,7 +83,8 @@ fn agree<S: Recorded>(spec: Spec, histories: usize) -> Counts {
             alone if spec.is_container() => (alone.calls.len(), timed),
             alone => {
                 let history = of_elements(&history, &alone.elements);
-                // What can be told from others, and what cannot.
+                // Also try as initial states the lists in the history, and lists that repeat one of
+                // the elements or a foreign one.
                 let lists = history
                     .events
                     .iter()
@@ -124,7 +124,8 @@ fn a_few_elements_are_enough_only_where_there_is_no_order(part: usize) {
             by_elements,
             by_fewer,
         } = counts;
-        // How many there are, or where one is, is said of all; parts are left out.
+        // Expect fewer refutations of these specifications. A size or a position concerns all
+        // elements, and parts are skipped.
         let (among, share) = if listed.contains(&spec) {
             (10, 4)
         } else {

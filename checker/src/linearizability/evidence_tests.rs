@@ -1,4 +1,4 @@
-//! Evidence against brute force, on random histories.
+//! Compares the evidence for violations with brute force, on random histories.
 
 use std::sync::Arc;
 
@@ -13,12 +13,11 @@ use crate::linearizability::counterexample::evidence::{KeyEvidence, of_calls};
 use crate::linearizability::engines::subhistory::{StartState, may_start_anywhere};
 use crate::specification::{Register, RegisterReturn, Specification, TimedCall, TimedCallOf};
 
-/// So many of each shape.
+/// The number of histories of each shape.
 const HISTORIES: usize = 4_000;
 
-/// Whether calls can be ordered from `state`, by trying all orders; of those
-/// that are not `needed` any may be left out, and none takes effect after it
-/// has completed.
+/// Returns true if the calls can be ordered from `state`, by trying all orders. Calls that are not
+/// `needed` may be left out, and none takes effect after it has completed.
 fn has_order<S: Specification>(
     specification: &S,
     calls: &[(&TimedCallOf<S>, bool)],
@@ -52,8 +51,8 @@ fn has_order<S: Specification>(
     })
 }
 
-/// Whether the calls of which `role` says whether they are needed have an order
-/// from one of these states.
+/// Returns true if the calls have an order from one of these states. `role` selects the calls, and
+/// says whether each is needed.
 fn has_order_from<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
@@ -70,7 +69,7 @@ fn has_order_from<S: Specification>(
     starts.iter().any(any)
 }
 
-/// Where the window of the evidence begins.
+/// Returns the start of the evidence's window.
 fn first_of<S: Specification>(calls: &[TimedCallOf<S>], evidence: &KeyEvidence) -> u32 {
     let needed = evidence.needed.iter();
     let first = needed.map(|&call| calls[call as usize].invoked).min();
@@ -80,7 +79,8 @@ fn first_of<S: Specification>(calls: &[TimedCallOf<S>], evidence: &KeyEvidence) 
     }
 }
 
-/// Asserts that evidence refutes, and that no needed call can be missed if it says so.
+/// Asserts that the evidence refutes, and that it needs every one of its calls if it claims to be
+/// smallest.
 pub(super) fn assert_refutes<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
@@ -102,7 +102,8 @@ pub(super) fn assert_refutes<S: Specification>(
         !has_order_from(specification, calls, listed, starts),
         "{evidence:?} of {calls:#?}"
     );
-    // Neither what was left out changes that, nor can any be missed.
+    // The refutation must hold with the other calls of the window as optional ones, and must need
+    // each of its own.
     let first = first_of::<S>(calls, evidence);
     let inside = |number: usize| {
         let completed = calls[number].completed.as_ref();
@@ -123,8 +124,8 @@ pub(super) fn assert_refutes<S: Specification>(
     }
 }
 
-/// Asserts that there is evidence of what has no order and none of what has
-/// one; whether it has none. `states` are all that differ.
+/// Asserts that there is evidence exactly if the calls have no order, and returns it. `states` are
+/// all the states that behave differently.
 pub(super) fn assert_sound<S: Specification>(
     specification: &S,
     calls: &[TimedCallOf<S>],
@@ -171,7 +172,7 @@ pub(super) fn assert_sound<S: Specification>(
     Some(evidence)
 }
 
-/// How many histories are refuted, and of those from anywhere.
+/// The number of refuted histories, and of those that are refuted from any initial state.
 #[derive(Debug, Default)]
 struct Counts {
     refuted: usize,
@@ -196,8 +197,7 @@ fn evidence_of_registers_agrees_with_brute_force(part: usize) {
             let processes = 1 + random.below(processes);
             let values = 2 + random.below(values);
             let mut calls = guessed(&mut random, count, processes, values);
-            // What refuses to change a register does not say what it held, and
-            // no window is looked for.
+            // A failed cas does not say what the register held, so no window is looked for.
             let refusals = random.below(4) == 0;
             for call in calls.iter_mut().filter(|_| !refusals) {
                 if let Some((_, returned @ RegisterReturn::Mismatch)) = &mut call.completed {
@@ -251,7 +251,7 @@ fn evidence_of_growing_lists_agrees_with_brute_force(part: usize) {
     );
 }
 
-/// A queue of which no engine knows more than its steps.
+/// A queue that the engines know only through its steps.
 #[derive(Clone, Debug)]
 struct Fifo;
 

@@ -1,4 +1,4 @@
-//! Whole histories: the dialect, keys, limits and witnesses.
+//! Tests the checker on whole histories: the header's meanings, keys, limits and witnesses.
 //!
 //! The brute force here works on recorded operations and plain values, so
 //! that it shares nothing with the checker but the history.
@@ -47,7 +47,7 @@ fn judge(history: &History, spec: Spec) -> Report {
     check(history, &options(spec)).expect("a history of this specification")
 }
 
-/// Whether every key has an order, by trying all.
+/// Returns true if every key has an order, by trying all.
 pub(super) fn brute_force(history: &History) -> bool {
     let operations = history.operations().expect("a whole history");
     let keys: HashSet<_> = operations.iter().map(|operation| &operation.key).collect();
@@ -102,7 +102,8 @@ fn rest(
         })
 }
 
-/// What a key holds after the operation, if it can have ended as it did.
+/// Returns the value of a key after the operation; `None` if the operation cannot have ended as it
+/// did.
 fn after(header: &Header, operation: &Operation, state: &Value) -> Option<Value> {
     let or_initial = |value: &Value| match (value, header.nil) {
         (Value::Null, Nil::Initial) => header.initial.clone(),
@@ -154,7 +155,7 @@ fn numbers(seed: u32) -> impl Iterator<Item = u32> {
     })
 }
 
-/// A history in which some of the answers are not what was seen.
+/// Generates a history in which some responses are replaced by wrong ones.
 fn spoilt(object: Object, seed: u32) -> History {
     let mut numbers = numbers(seed);
     let mut draw = |bound: u32| numbers.next().map_or(0, |number| number % bound);
@@ -212,8 +213,8 @@ fn verdicts_on_histories_agree_with_brute_force(part: u32) {
     assert!(share.contains(&(valid * part)), "{valid} are valid");
 }
 
-/// Asserts of a witness what can be seen without the checker: the operations
-/// that it names have no order, and its orders are some.
+/// Checks a witness without the checker: the operations that it names have no order, and the
+/// partial orders that it shows are real.
 fn assert_shown(history: &History, witness: &Witness) {
     assert!(witness.window.smallest, "{witness}");
     assert_eq!(witness.rechecked, Some(true), "{witness}");
@@ -231,7 +232,7 @@ fn assert_shown(history: &History, witness: &Witness) {
     };
     assert!(!alone(history.header.initial.clone(), &events), "{witness}");
     if witness.window.from_any_state {
-        // Nothing means what was held at first, wherever this starts.
+        // Nil means the history's initial value, wherever the window starts.
         let first: Value = "first".into();
         let name = |value: &Value| match (value, history.header.nil) {
             (Value::Null, Nil::Initial) => first.clone(),
@@ -288,7 +289,8 @@ fn objects() -> impl Strategy<Value = Object> {
     ]
 }
 
-/// Histories of so many moves, three to an operation, and one choice.
+/// Generates histories from a random script, with three moves to an operation, and one random
+/// choice.
 fn made(shape: Shape, make: fn(&Shape, &[u32], u32) -> History) -> impl Strategy<Value = History> {
     let drawn = (
         proptest::collection::vec(any::<u32>(), 0..200),
@@ -319,7 +321,7 @@ proptest! {
     }
 }
 
-/// A history from a line for each event: process, type, f, value.
+/// Builds a history from one line per event: process, type, f, value.
 fn history(header: Header, lines: &[(u64, &str, &str, Value)]) -> History {
     let events = (0..)
         .zip(lines)
@@ -597,7 +599,7 @@ fn hard() -> History {
 #[test]
 fn a_limit_that_is_met_is_named_with_what_was_checked() {
     let mut options = options(Spec::CasRegister);
-    // A busy machine needs longer until it has checked something.
+    // On a busy host, it takes longer until something has been checked.
     let has_checked = [30, 120, 480, 990].into_iter().any(|ms| {
         options.limits.time = Some(Duration::from_millis(ms));
         let limit = check(&hard(), &options).expect("a history").verdict;
@@ -629,7 +631,7 @@ fn a_refutation_that_does_not_hold_is_unknown() {
         let options = options(spec_of(object));
         let prepared = Prepared::new(&history, &options).expect("a history");
         let budget = Budget::new(&options.limits);
-        // As a wrong engine would have it.
+        // Claim a refutation, as a faulty engine would.
         for key in &prepared.keys {
             let mut job = KeyJob::new(key, None);
             job.progress = SearchStatus::Refuted;
@@ -671,7 +673,7 @@ fn every_key_without_an_order_is_named() {
             key: Some(key.into()),
             ..Event::new(Process::Client(0), kind, "read", value)
         };
-        // Every other one finds what nobody wrote.
+        // Every other key is read with a value that no client wrote.
         let found = (key % 2 == 1).then_some(7);
         [
             event(Kind::Invoke, Value::Null),

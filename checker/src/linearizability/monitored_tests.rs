@@ -1,8 +1,8 @@
-//! Every specification of recorded operations, from a history to its verdict,
-//! against brute force, on random histories.
+//! Compares the checker with brute force on random histories, for every specification of recorded
+//! operations.
 //!
-//! A history is what clients see of an object that works, mostly: now and then
-//! an answer is drawn at random from those that it could have had somewhere.
+//! The histories come from an object that mostly works: now and then, a response is chosen at
+//! random from those that are plausible for the operation.
 
 use tribunal_histories::{Event, FailedCas, Header, History, Kind, Nil, Outcome, Process, Value};
 
@@ -20,27 +20,27 @@ use crate::spec::{Spec, by_type};
 use crate::specification::{RawCall, Recorded, TimedCall, TimedCallOf};
 use crate::verdict::Verdict;
 
-/// So many histories of each specification.
+/// The number of histories of each specification.
 const HISTORIES: usize = 3_000;
 
-/// An operation to come, and what it could answer somewhere.
+/// A generated operation, with its plausible responses.
 struct Drawn {
     f: &'static str,
     argument: Value,
     answers: Vec<Value>,
 }
 
-/// What operations are drawn from.
+/// The generator of operations.
 struct Draw<'a> {
     spec: Spec,
     random: &'a mut Random,
-    /// How many operations there were.
+    /// The number of operations so far.
     fresh: i64,
-    /// Whether no value is put in twice, and steps are equal.
+    /// True if no value is added twice, and steps are equal.
     is_plain: bool,
-    /// Whether nothing is removed from a set.
+    /// True if nothing is removed from a set.
     grows: bool,
-    /// What the object holds.
+    /// The current value of the object.
     held: Value,
 }
 
@@ -53,12 +53,12 @@ fn list(values: impl IntoIterator<Item = Value>) -> Value {
 }
 
 impl Draw<'_> {
-    /// One of these.
+    /// Picks one of these items at random.
     fn one<T: Clone>(&mut self, of: &[T]) -> T {
         of[self.random.below(of.len() as u64) as usize].clone()
     }
 
-    /// An element to put in.
+    /// Returns an element to add.
     fn element(&mut self) -> Value {
         match self.is_plain {
             true => Value::Int(self.fresh),
@@ -66,14 +66,14 @@ impl Draw<'_> {
         }
     }
 
-    /// Every element that may be inside, or none.
+    /// Returns every element that may be inside, and nil.
     fn elements(&self) -> Vec<Value> {
         let mut all = ints(0..=self.fresh.max(3));
         all.push(Value::Null);
         all
     }
 
-    /// What is held, and some of it.
+    /// Returns the object's contents, and parts of them.
     fn held_or_less(&self) -> Vec<Value> {
         let Value::List(held) = &self.held else {
             return vec![Value::Null];
@@ -290,7 +290,7 @@ impl Draw<'_> {
     }
 }
 
-/// What an object can hold at first.
+/// Returns a possible initial value of an object, as JSON.
 fn initials(spec: Spec) -> &'static str {
     match spec {
         Spec::Queue | Spec::Stack | Spec::Deque | Spec::PriorityQueue => "[1000,1001]",
@@ -307,11 +307,11 @@ fn initials(spec: Spec) -> &'static str {
     }
 }
 
-/// What a client is doing.
+/// The state of a client.
 enum Client {
     Idle,
     Invoked(Drawn),
-    /// It was done, or refused, with this answer.
+    /// The operation took effect or was refused, with this response.
     Done(&'static str, Kind, Value),
 }
 
@@ -322,7 +322,7 @@ fn record(events: &mut Vec<Event>, process: u64, kind: Kind, f: &str, value: &Va
     });
 }
 
-/// A history of so many operations.
+/// Generates a history with this number of operations.
 pub(super) fn random_history<S: Recorded>(
     spec: Spec,
     random: &mut Random,
@@ -447,7 +447,7 @@ pub(super) fn timed<S: Recorded>(specification: &S, history: &History) -> Vec<Ti
     timed
 }
 
-/// What an engine says of all parts; none if it cannot know.
+/// Returns an engine's verdict on all parts; `None` if it cannot decide.
 fn judged(keys: &[KeyHistory], engine: Option<Engine>) -> Option<bool> {
     let judged = keys.iter().map(|key| {
         let (calls, _) = key.calls(NEVER - 1);
@@ -471,7 +471,7 @@ fn judged(keys: &[KeyHistory], engine: Option<Engine>) -> Option<bool> {
     }
 }
 
-/// What a monitor says, itself; its orders hold.
+/// Checks the monitor's own verdicts and orders, and returns the number of parts that it decided.
 fn monitored(keys: &[KeyHistory], expected: bool) -> usize {
     let decided = keys.iter().map(|key| {
         let (calls, _) = key.calls(NEVER - 1);
@@ -494,7 +494,7 @@ fn monitored(keys: &[KeyHistory], expected: bool) -> usize {
     decided.sum()
 }
 
-/// What is said of a history while it is recorded, to its end.
+/// Returns the verdict of the live checker at the end of a history.
 fn as_recorded(history: &History, spec: Spec) -> bool {
     let mut online = Online::new(&history.header, spec);
     let mut events = history.events.iter();
@@ -503,7 +503,8 @@ fn as_recorded(history: &History, spec: Spec) -> bool {
     violation.is_none()
 }
 
-/// How many histories are valid, and how many parts a monitor has decided.
+/// Compares the checker with brute force. Returns the number of valid histories, and of parts that
+/// a monitor decided.
 fn agree<S: Recorded>(spec: Spec, histories: usize) -> (usize, usize) {
     let mut random = Random(spec.place() + 77);
     let (mut valid, mut by_monitor) = (0, 0);

@@ -1,4 +1,4 @@
-//! Models in this process, against the definition of linearizability.
+//! Compares checks with in-process models against the definition of linearizability.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
@@ -49,7 +49,7 @@ fn value(json: Json) -> Value {
     serde_json::from_value(json).expect("a value")
 }
 
-/// A reply with these states and answers.
+/// Builds a reply with these states and responses.
 fn outcomes(all: impl IntoIterator<Item = (Json, Json)>) -> StepReply {
     let outcome = |(state, answer)| ModelOutcome {
         state: Some(ModelState::new(&state, None)),
@@ -59,8 +59,8 @@ fn outcomes(all: impl IntoIterator<Item = (Json, Json)>) -> StepReply {
     StepReply::Outcomes(all.into_iter().map(outcome).collect())
 }
 
-/// A history of one client after the other, from `[f, argument, answer]`. Without an answer, the
-/// outcome is unknown. A name that ends with `!` is a final read.
+/// Builds a history of one client after the other, from `[f, argument, answer]`. Without an answer,
+/// the outcome is unknown. A name that ends with `!` is a final read.
 fn sequential(operations: Json) -> History {
     let mut history = History::new(Header::new("own:test"), Vec::new());
     for (operation, process) in operations.as_array().expect("a list").iter().zip(0..) {
@@ -84,7 +84,7 @@ fn push(history: &mut History, process: u64, kind: Kind, f: &str, json: Json) {
     });
 }
 
-/// `valid`, or the sentence of another verdict.
+/// Returns `valid`, or the sentence of another verdict.
 fn verdict(model: &'static ModelSpec, history: &History) -> String {
     match check(history, &Options::new(model.spec()))
         .expect("a history")
@@ -131,7 +131,8 @@ fn bag_step(bag: &[i64], f: &str, argument: &Value) -> Vec<(Vec<i64>, Json)> {
     }
 }
 
-/// A history of a bag with three clients, unknown outcomes, stale reads, and some wrong answers.
+/// Generates a history of a bag with three clients, unknown outcomes, stale reads, and some wrong
+/// responses.
 fn random_bag_history(seed: u64) -> History {
     struct Open {
         f: &'static str,
@@ -300,7 +301,7 @@ fn an_eventual_read_counts_only_as_the_last_final_one() {
         for (event, seconds) in history.events.iter_mut().zip(0..) {
             event.time = seconds * 1_000_000_000;
         }
-        // The mark of a final read has its time.
+        // The mark of a final read includes its time.
         history.mark_final(history.events.len() - 2);
         history
     };

@@ -1,4 +1,4 @@
-//! Every anomaly by its name, and what is said of it.
+//! Tests every isolation anomaly, and the text of its witness.
 
 use expect_test::{Expect, expect};
 use tribunal_histories::{Event, Header, History, Kind, Nil, Process, Value};
@@ -35,7 +35,7 @@ fn read(key: &str, seen: Option<i64>) -> Value {
     micro("r", key, seen.into())
 }
 
-/// The micro-operations before they were told of anything.
+/// Returns the micro-operations as they were invoked, without the results of reads.
 fn asked(told: &Micros) -> Micros {
     let asked = |micro: &Value| match micro {
         Value::List(parts) if parts[0] == "r".into() => {
@@ -63,7 +63,7 @@ fn history(events: Vec<Event>) -> History {
     history
 }
 
-/// All begin before any ends.
+/// Builds a history in which all transactions begin before any ends.
 fn together(txns: &[(Kind, Micros)]) -> History {
     let begin =
         |(place, (_, told)): (usize, &(Kind, Micros))| event(place, Kind::Invoke, asked(told));
@@ -75,7 +75,7 @@ fn together(txns: &[(Kind, Micros)]) -> History {
     history(all().map(begin).chain(all().map(end)).collect())
 }
 
-/// Each begins when the one before has ended.
+/// Builds a history in which each transaction begins after the previous one has ended.
 fn in_turn(txns: &[Micros]) -> History {
     let ends = |(place, told): (usize, &Micros)| {
         [
@@ -95,7 +95,7 @@ fn told(history: &History, level: Level) -> String {
     }
 }
 
-/// What is said of transactions that all overlap.
+/// Asserts the verdict at serializability on transactions that all overlap.
 fn said(txns: &[Micros], expected: &Expect) {
     let txns: Vec<_> = txns.iter().map(|it| (Kind::Ok, it.clone())).collect();
     expected.assert_eq(&told(&together(&txns), Level::Serializable));
@@ -222,7 +222,7 @@ fn cycles_are_named_by_their_edges() {
             r#"G0: T1 appended 1 to key "x" before T2 appended 2; T2 appended 2 to key "y" before T1 appended 1 (operations that began at index 0, 1)"#
         ]],
     );
-    // Who lies between two versions of a key is no part of the proof.
+    // A transaction that only lies between two versions of a key is left out of the witness.
     said(
         &[
             vec![append("x", 1), append("y", 2)],
@@ -252,7 +252,7 @@ fn cycles_are_named_by_their_edges() {
             r#"G-single: T1 read key "y" and missed 1, which T2 appended; T2 appended 1 to key "x", and T1 read it (operations that began at index 1, 0)"#
         ]],
     );
-    // Unless it is half of it.
+    // But it stays if it is one of only two transactions in the cycle.
     said(
         &[
             vec![append("x", 1)],
@@ -453,7 +453,7 @@ fn a_cycle_may_be_as_long_as_the_history(part: usize) {
     }
 }
 
-/// What is said of transactions that all overlap where each reads a snapshot.
+/// Asserts the verdict at snapshot isolation on transactions that all overlap.
 fn of_snapshots(txns: &[Micros], expected: &Expect) {
     let txns: Vec<_> = txns.iter().map(|it| (Kind::Ok, it.clone())).collect();
     let options = Options::new(Level::SnapshotIsolation);
@@ -479,7 +479,7 @@ fn snapshots_allow_a_write_skew_and_old_reads() {
         Verdict::Invalid(witness) => assert_eq!(witness.anomaly.name(), "G2-item"),
         other => panic!("{other:?}"),
     }
-    // But not if both write a third key, though nobody reads that.
+    // The write skew is forbidden if both write a third key, even if no transaction reads it.
     skew[0].push(append("z", 1));
     skew[1].push(append("z", 2));
     of_snapshots(
@@ -523,7 +523,8 @@ fn snapshots_forbid_what_is_no_snapshot() {
             r#"lost-update: T1 and T2 both read an empty list from key "x", and both wrote the key (operations that began at index 0, 1)"#
         ]],
     );
-    // Whoever read the last version wrote the next one, though nobody read that.
+    // A transaction that read the last version wrote the next one, even if no transaction read
+    // that.
     of_snapshots(
         &[
             vec![list("x", &[]), append("x", 1), append("y", 1)],
@@ -546,7 +547,8 @@ fn snapshots_forbid_what_is_no_snapshot() {
     );
 }
 
-/// What is said of transactions one after the other once an order was looked for.
+/// Asserts the verdict at strict serializability, with a search, on transactions that run one after
+/// the other.
 fn searched(txns: &[Micros], expected: &Expect) {
     let options = Options::new(Level::StrictSerializable);
     let report = decide(&in_turn(txns), &options, &Limits::default());
@@ -572,7 +574,7 @@ fn blind_writes_are_put_into_order() {
             r#"G-single-realtime: T1 read 1 from key "x" and missed 2, which T2 wrote; T2 completed before T1 began; T3 wrote 1 to key "x", and T1 read it; T3 completed before T2 began (operations that began at index 4, 2, 0)"#
         ]],
     );
-    // Who wrote what was read twice is open.
+    // The value was written twice, so the read's writer is unknown.
     searched(
         &[one.clone(), one.clone(), vec![read("x", Some(1))]],
         &expect!["valid"],
@@ -607,7 +609,7 @@ fn writes_that_nobody_reads_cost_nothing() {
     assert!(matches!(decided(&txns), Verdict::Invalid(_)));
 }
 
-/// What is concluded at a level of transactions that all overlap.
+/// Returns whether transactions that all overlap satisfy a level; `None` if that is undecided.
 fn concluded(txns: &[Micros], level: &str) -> Option<bool> {
     let txns: Vec<_> = txns.iter().map(|it| (Kind::Ok, it.clone())).collect();
     let level = Options::new(level.parse().expect("a level"));

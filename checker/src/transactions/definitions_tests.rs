@@ -1,9 +1,9 @@
-//! Every level against its definition, written out: some order of versions, and relations of
-//! so few transactions that all can be tried.
+//! Compares every isolation level with its definition, on so few transactions that all version
+//! orders can be tried.
 //!
-//! Relations are those of Adya 1999, §4 and Cerone & Gotsman 2018, §3: `ww` from each version to
-//! all later ones of its key, `wr` to who read it, `rw` from who read it to all later ones, and
-//! what comes before by session or time.
+//! The relations are those of Adya 1999, §4 and Cerone & Gotsman 2018, §3: `ww` from each version
+//! to all later ones of its key, `wr` to its readers, `rw` from its readers to all later versions,
+//! and the order of sessions or of real time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::level::{ExtraOrder, Guarantee};
 use super::{Analysis, Level, Options, decide};
 use crate::{Limits, Verdict};
 
-/// Which stands before which.
+/// A matrix that says which transaction precedes which.
 type Relation = Vec<Vec<bool>>;
 
 fn none(count: usize) -> Relation {
@@ -50,7 +50,7 @@ fn then(one: &Relation, other: &Relation) -> Relation {
     both
 }
 
-/// The relation, or that and then another.
+/// Returns the relation `one`, optionally followed by `other`.
 fn perhaps(one: &Relation, other: &Relation) -> Relation {
     or(&[one, &then(one, other)])
 }
@@ -71,13 +71,13 @@ fn is_acyclic(relation: &Relation) -> bool {
     is_irreflexive(&closed(relation))
 }
 
-/// A transaction: what it saw of others, in its order, and what it left.
+/// A transaction: its reads of other transactions' writes, in order, and its own writes.
 struct Txn {
     operation: Operation,
-    /// Key, and the value, or the elements.
+    /// Each read's key, with the value or the elements that it returned.
     reads: Vec<(Value, Value)>,
     writes: BTreeMap<Value, Vec<Value>>,
-    /// Whether it contradicts itself.
+    /// True if the transaction contradicts itself.
     is_internal: bool,
 }
 
@@ -141,14 +141,14 @@ fn parsed(operation: Operation) -> Txn {
     txn
 }
 
-/// An order of writers of each key, and all that follows.
+/// A candidate order of each key's writers.
 struct Candidate<'a> {
     txns: &'a [&'a Txn],
     orders: Vec<(Value, Vec<usize>)>,
 }
 
 impl Candidate<'_> {
-    /// How many writers of a key came before a read, if it can have seen that.
+    /// Returns the number of a key's writers that came before a read; `None` if no version matches.
     fn version(&self, key: &Value, seen: &Value) -> Option<usize> {
         if nothing(seen) {
             return Some(0);
@@ -251,7 +251,7 @@ impl Candidate<'_> {
     }
 }
 
-/// All orders of some things.
+/// Returns all permutations of some items.
 fn orders(of: &[usize]) -> Vec<Vec<usize>> {
     let Some((&first, rest)) = of.split_first() else {
         return vec![Vec::new()];
@@ -267,8 +267,8 @@ fn orders(of: &[usize]) -> Vec<Vec<usize>> {
     all
 }
 
-/// Whether a history has a level, by trying everything; read uncommitted is left to others, who
-/// ask for less than that what was read was committed.
+/// Returns true if a history satisfies a level, by trying everything. Does not cover read
+/// uncommitted, which allows reads of uncommitted values.
 fn is_allowed(history: &History, level: Level) -> bool {
     let operations = history.operations().expect("operations").into_iter();
     let txns: Vec<Txn> = operations
@@ -349,7 +349,7 @@ fn histories(object: Object) -> impl Strategy<Value = Brief> {
     made.prop_filter("few writers", |Brief(history)| is_small(history))
 }
 
-/// Whether all orders of versions can be tried soon.
+/// Returns true if all orders of versions can be tried quickly.
 fn is_small(history: &History) -> bool {
     let mut writers: BTreeMap<Value, usize> = BTreeMap::new();
     for operation in history.operations().expect("operations") {
@@ -393,7 +393,8 @@ fn levels_are_what_their_definitions_say(part: u32) {
     }
 }
 
-/// Also where there are too many transactions to try all orders.
+/// Checks the implications between levels, even on histories with too many transactions to try all
+/// orders.
 fn no_level_holds_where_a_weaker_one_fails(part: u32) {
     for object in [Object::Lists, Object::Registers] {
         let mut runner = TestRunner::new(ProptestConfig {

@@ -1,10 +1,11 @@
-//! The checker against brute force, on random histories.
+//! Compares the transaction checker with brute force, on random histories.
 //!
-//! The brute force is the definition: some of the transactions of unknown
-//! outcome take effect, all that completed do, and in some order of these every
-//! read sees what was written before it. Of snapshot isolation it is every order of
-//! snapshots and commits: a transaction reads what there is when it takes its snapshot,
-//! and writes when it commits, and nobody else may write the same keys in between.
+//! The brute force follows the definition: all completed transactions take effect, and some of
+//! those of unknown outcome. In some order of these, every read sees the writes before it.
+//!
+//! For snapshot isolation, it tries every order of snapshots and commits. A transaction reads the
+//! state at its snapshot and writes when it commits, and no other may write the same keys in
+//! between.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ use crate::{Limits, Verdict};
 
 type Store = BTreeMap<Value, Value>;
 
-/// Whether the transactions can be ordered, by trying all orders.
+/// Returns true if the transactions can be ordered, by trying all orders.
 fn brute_force(history: &History, level: Level) -> bool {
     let operations = history.operations().expect("operations");
     let all: Vec<Operation> = operations
@@ -50,13 +51,14 @@ fn brute_force(history: &History, level: Level) -> bool {
 
 struct Snapshots {
     all: Vec<Operation>,
-    /// Which keys each writes.
+    /// The keys that each transaction writes.
     keys: Vec<Vec<Value>>,
     seen: FxHashSet<(u32, u32, Store)>,
 }
 
 impl Snapshots {
-    /// Whether those that have not committed can, once some have their snapshots.
+    /// Returns true if the remaining transactions can commit, given the sets that have `begun` and
+    /// `committed`.
     fn rest(&mut self, begun: u32, committed: u32, store: &Store) -> bool {
         let is_in = |set: u32, place: usize| set >> place & 1 == 1;
         let places = 0..self.all.len();
@@ -125,8 +127,8 @@ fn rest(
     })
 }
 
-/// What a transaction makes of the store, if it can have seen what it did where it
-/// `reads` this one.
+/// Returns the store after a transaction. If `reads` is true, returns `None` unless its reads match
+/// this store.
 fn performed(operation: &Operation, store: &Store, reads: bool) -> Option<Store> {
     let (micros, is_known) = match &operation.outcome {
         Outcome::Ok(told) => (told, reads),
@@ -173,8 +175,8 @@ fn is_valid(history: &History, level: Level) -> bool {
     report.verdict == Verdict::Valid
 }
 
-/// The history with another value in one of its reads: an element less, one
-/// more, two exchanged, or what another read of a register saw.
+/// Changes the result of one read: an element less, one more, two exchanged, or the value of
+/// another read of a register.
 pub(super) fn spoiled(mut history: History, choice: u32) -> History {
     let completions = history.events.iter_mut();
     let completions = completions.filter(|event| event.kind == Kind::Ok);
@@ -203,7 +205,8 @@ pub(super) fn spoiled(mut history: History, choice: u32) -> History {
     history
 }
 
-/// One of those that stores give; of none there is most to see.
+/// Picks the isolation of the simulated store. `None` is twice as likely, because it gives the most
+/// anomalies.
 pub(super) fn isolations() -> impl Strategy<Value = Isolation> {
     prop_oneof![
         Just(Isolation::StrictSerializable),
@@ -234,7 +237,7 @@ pub(super) fn histories(object: Object) -> impl Strategy<Value = History> {
     (made, any::<u32>()).prop_map(|(history, choice)| spoiled(history, choice))
 }
 
-/// Asserts something of one random history in `part`, at every level.
+/// Asserts that `holds` is true at every level, for one in `part` of the random histories.
 fn assert_of_many(part: u32, object: Object, holds: fn(&History, Level) -> bool) {
     let mut runner = TestRunner::new(ProptestConfig {
         source_file: Some(file!()),
@@ -261,7 +264,8 @@ fn assert_of_many(part: u32, object: Object, holds: fn(&History, Level) -> bool)
 fn verdicts_on_lists_agree_with_brute_force(part: u32) {
     assert_of_many(part, Object::Lists, |history, level| {
         let found = match level {
-            // It asks for the order of what nobody read as well.
+            // Snapshot isolation also depends on the order of unread appends, so it needs the
+            // search.
             Level::SnapshotIsolation => decided(history, level),
             _ => is_valid(history, level) && is_certified(history, level),
         };
@@ -280,7 +284,7 @@ fn decided(history: &History, level: Level) -> bool {
     report.expect("transactions").verdict == Verdict::Valid && is_certified(history, level)
 }
 
-/// Whether an order is told in which all happens as it did.
+/// Returns true if the checker gives a certificate that passes its replay.
 fn is_certified(history: &History, level: Level) -> bool {
     let all = Transactions::of(history).expect("transactions");
     let case = Analysis::of(&all, None).expect("new values");
@@ -297,7 +301,7 @@ fn searches_on_registers_agree_with_brute_force(part: u32) {
     });
 }
 
-/// The history with one value for several, and with nothing for some.
+/// Maps the history's values to just a few, one of which is nil.
 fn with_few_values(mut history: History) -> History {
     for event in &mut history.events {
         let Value::List(micros) = &mut event.value else {
@@ -323,8 +327,8 @@ swept! {
 mod long_sweeps {
     use super::*;
 
-    /// Thousands of transactions of a store that gives them snapshots, and of one that does
-    /// not look whether others wrote the same keys.
+    /// Checks thousands of transactions of a store with snapshot isolation, and of one that does
+    /// not check for conflicting writes.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn stores_with_snapshots_are_told_from_those_that_lose_updates() {
@@ -349,13 +353,13 @@ mod long_sweeps {
                 skewed += u32::from(!decided(&made(Isolation::Snapshot), Level::Serializable));
             }
         }
-        // Of a register a lost update shows only where the same transaction had read it.
+        // In a register, a lost update shows only if the same transaction had read it.
         assert!(lost > 5, "{lost} of 10 lose updates");
         assert!(skewed > 0, "all of them are serializable");
     }
 
-    /// Hundreds of transactions of each session, which seem to have run one session after the other:
-    /// only what was read tells their order.
+    /// Each session has hundreds of transactions, and the sessions seem to have run one after the
+    /// other. Only the reads reveal the real order.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn an_order_is_found_that_no_time_tells() {
@@ -391,8 +395,8 @@ mod long_sweeps {
 mod core_sweeps {
     use super::*;
 
-    /// How many of many random histories are wrong, and of those how many the
-    /// checker finds so: if either were few, the properties above would say little.
+    /// Counts the random histories that are invalid, and those that the checker refutes. If either
+    /// were few, the properties above would prove little.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
     fn many_random_histories_are_wrong_and_most_of_those_are_found() {

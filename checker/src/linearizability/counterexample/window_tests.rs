@@ -41,7 +41,7 @@ impl BusyRegister {
         register
     }
 
-    /// Returns the index of the event.
+    /// Records an event, and returns its index.
     fn record(&mut self, client: u64, kind: Kind, f: &str, value: Value) -> u64 {
         let index = self.events.len() as u64;
         let event = Event::new(Process::Client(client), kind, f, value);

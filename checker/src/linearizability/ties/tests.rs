@@ -1,4 +1,5 @@
-//! Compares the check with all orders of small logs, and tries it on long ones.
+//! Compares the check of logs with equal times with brute force on small logs, and tries it on long
+//! ones.
 
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -30,10 +31,10 @@ struct Shape {
     keys: usize,
     calls_each: usize,
     longest: u64,
-    /// `None` if every value is written once.
+    /// The number of distinct values; `None` if every value is written once.
     values: Option<u64>,
     has_cas: bool,
-    /// One call in so many has an unknown outcome, and one in so many is on another key.
+    /// One call in `rare` has an unknown outcome, and one in `rare` is on another key.
     rare: u32,
 }
 
@@ -127,7 +128,8 @@ fn to_check(log: &[Logged], key: usize) -> TiedCheck {
     TiedCheck::new(&Arc::new(object), calls, processes, &Arc::new(ticks))
 }
 
-/// Whether each key has an order, and whether all have one together. `None` if that is undecided.
+/// Returns whether each key has an order, and whether all have one together; `None` if that is
+/// undecided.
 fn judge(log: &[Logged], keys: usize, moves: u64) -> Option<(bool, bool)> {
     let (mut checks, mut orders) = (Vec::new(), Vec::new());
     for key in 0..keys {
@@ -242,7 +244,8 @@ fn verdicts_on_several_keys_agree_with_all_orders(part: u64) {
     assert!(counts.iter().all(|it| *it > 3_000 / part), "{counts:?}");
 }
 
-/// Answers the reads of a key again, as if in each tick one process after the other had made its calls.
+/// Recomputes the responses of a key's reads, as if in each tick one process after the other had
+/// made its calls.
 fn reorder_key(log: &mut [Logged], key: usize, random: &mut ChaCha8Rng) {
     let first: u64 = random.random_range(0..3);
     let mut calls = Vec::from_iter(log.iter_mut().filter(|it| it.key == key));

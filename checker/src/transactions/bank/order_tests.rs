@@ -1,10 +1,10 @@
-//! The search for an order of a bank against brute force, and on long histories.
+//! Compares the bank's search for an order with brute force, and tries it on long histories.
 
 use rustc_hash::FxHashSet;
 
 use super::order::{BankKind, BankResult, Money, TimedOp, Transfer, find};
 
-/// Numbers that look random, always the same.
+/// Random numbers that are the same in every run.
 struct Random(u64);
 
 impl Random {
@@ -16,22 +16,22 @@ impl Random {
     }
 }
 
-/// What a history looks like.
+/// The parameters of a generated history.
 struct Shape {
     clients: u64,
     accounts: u64,
     operations: usize,
-    /// One transfer in so many ends as `info`, and takes effect half of the time.
+    /// One transfer in this many ends as `info`, and takes effect half of the time.
     info_one_in: u64,
-    /// At times nobody reads, and no transfer has a known outcome.
+    /// True if there are periods without reads, in which no transfer has a known outcome.
     has_outages: bool,
-    /// One read in so many finds what was there some reads ago, or lacks a transfer.
+    /// One read in this many returns the balances of some reads ago, or lacks a transfer.
     wrong_one_in: u64,
-    /// What each account holds at first; a transfer that would overdraw one only looks.
+    /// The initial balance of each account. A transfer that would overdraw an account only reads.
     balance: Money,
 }
 
-/// A history of clients that each do one thing at a time.
+/// Generates a history of clients that each run one operation at a time.
 fn history(shape: &Shape, random: &mut Random) -> Vec<TimedOp> {
     let accounts = shape.accounts as usize;
     let mut balances = vec![shape.balance; accounts];
@@ -104,7 +104,7 @@ fn history(shape: &Shape, random: &mut Random) -> Vec<TimedOp> {
     done
 }
 
-/// Whether there is an order, by trying all.
+/// Returns true if there is an order, by trying all.
 fn brute_force(
     operations: &[TimedOp],
     placed: u32,
@@ -171,7 +171,7 @@ swept! {
     verdicts_agree_with_brute_force: 1 in 80;
 }
 
-/// A history that loses an acknowledged transfer in its middle.
+/// Changes a history so that it loses an acknowledged transfer in its middle.
 fn losing(mut operations: Vec<TimedOp>) -> Vec<TimedOp> {
     let middle = operations.len() / 2;
     let is_lost = |operation: &TimedOp| {
@@ -225,7 +225,7 @@ fn long_histories_of_many_clients_are_decided() {
 
 #[test]
 fn what_is_left_to_try_is_told_as_held() {
-    // A read that thousands of choices among the open transfers account for.
+    // A read that thousands of sets of the open transfers can explain.
     let operation = |invoked, completed, does| TimedOp {
         invoked,
         completed: Some(completed),

@@ -14,8 +14,8 @@ fn event(process: u64, kind: Kind, f: &str, value: Value) -> Event {
     Event::new(Process::Client(process), kind, f, value)
 }
 
-/// Two accounts of 10 each, a transfer of 3 from the first to the second
-/// that ends as it may, and a read beside it.
+/// Builds a history of two accounts of 10 each: a transfer of 3 from the first to the second that
+/// ends as `kind`, and a concurrent read.
 fn bank(kind: Kind, seen: Value) -> History {
     let transfer = map(&[("from", 0), ("to", 1), ("amount", 3)]);
     let mut header = Header::new("bank");
@@ -113,8 +113,8 @@ fn what_accounts_hold_and_may_hold_can_be_said() {
     assert_ne!(verdict(richer), Verdict::Valid);
 }
 
-/// The verdict on operations as `client f argument answer`, each after the last, or with `&`
-/// before it beside the next one.
+/// Returns the verdict on operations written as `client f argument answer`. Each follows the
+/// previous one; with a leading `&`, it overlaps the next.
 fn judged(initial: &str, text: &str, is_snapshot: bool) -> String {
     let mut header = Header::new("bank");
     header.initial = serde_json::from_str(initial).expect("balances");
@@ -224,7 +224,7 @@ fn what_cannot_be_judged_is_refused() {
         ]],
     );
 }
-/// Transfers and reads, each after the one before, of two accounts that hold 10 at
+/// Builds a history of transfers and reads, one after the other, on two accounts that hold 10 at
 /// first.
 fn in_turn(operations: &[Value]) -> History {
     let mut header = Header::new("bank");
