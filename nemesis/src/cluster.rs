@@ -1,4 +1,6 @@
-//! The interface between a nemesis and a cluster.
+//! The interface between a nemesis and a cluster. The harness implements `Cluster` for the system
+//! under test. The nemesis uses that trait to find targets, to inject faults and to verify their
+//! heals.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -14,28 +16,28 @@ use crate::vocabulary::{CrashPlace, Edge, LogPattern, Node};
 /// A node that reports that it leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Leader {
-    /// The node.
+    /// The node that leads.
     pub node: Node,
-    /// Its term, ballot or epoch.
+    /// The term, ballot or epoch in which the node leads.
     pub epoch: u64,
 }
 
-/// A service that must be ready when a node of another one starts.
+/// A service that must be ready when a node of another service starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Dependency {
-    /// Its nodes.
+    /// The nodes of the service.
     pub nodes: Vec<Node>,
-    /// The number of them without which it serves.
+    /// The number of nodes that the service can lose and still serve.
     pub spare: usize,
 }
 
-/// A time without requests of clients.
+/// A pause in the clients' requests, which begins with one last write.
 pub struct QuietPeriod {
-    /// Whether that write was acknowledged.
+    /// True if the last write was acknowledged.
     pub is_acknowledged: bool,
-    /// Reads that write again. Await this when the nodes are back.
+    /// Reads the last write back. Await this when the nodes are back.
     pub read_back: BoxFuture<'static, ()>,
-    /// The clients, which go on when this is dropped.
+    /// A guard that keeps the clients paused. They resume when it is dropped.
     pub clients: Box<dyn Any + Send>,
 }
 
@@ -43,7 +45,7 @@ pub struct QuietPeriod {
 /// unknown outcome. The nemesis sets the time limits, and checks the effect in the status of the
 /// nodes.
 pub trait Administration: Send + Sync {
-    /// The status of each node that reports one.
+    /// Returns the status of each node that reports a status.
     fn standings(&self) -> BoxFuture<'_, BTreeMap<Node, NodeStatus>>;
 
     /// Asks the leader to remove a node from the cluster.
@@ -59,13 +61,14 @@ pub trait Administration: Send + Sync {
     fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
 }
 
-/// Changes of members by the commands of a third-party system. `Ok` describes a command that has
-/// succeeded; after an error, its effect is unknown. Each has its own time limit.
+/// Membership changes through the commands of a third-party system. `Ok` describes a command that
+/// has succeeded; after an error, the command's effect is unknown. Each command has its own time
+/// limit.
 pub trait MemberChanges: Send + Sync {
     /// Asks the member `via` to remove a node.
     fn remove(&self, node: Node, via: Node) -> BoxFuture<'_, Result<String, String>>;
 
-    /// Prepares a node that is down to start as a new one, without data.
+    /// Prepares a node that is down to start as a new node, without data.
     fn reset(&self, node: Node) -> BoxFuture<'_, Result<(), String>>;
 
     /// Asks the member `via` to add a node.
@@ -80,17 +83,18 @@ pub trait VersionChanges: Send + Sync {
     /// Checks whether a node can change its version, or returns why not.
     fn may_change(&self, node: Node) -> Result<(), String>;
 
-    /// Lets a node that is down restart with the other version, and returns that in words.
+    /// Makes a node that is down restart with the other version, and returns a description of the
+    /// change.
     fn change(&self, node: Node) -> Result<String, String>;
 }
 
 /// The cluster under test, as a nemesis sees it.
 pub trait Cluster: Send + Sync {
-    /// Its nodes, in order.
+    /// Returns the nodes of the cluster, in order.
     fn nodes(&self) -> Vec<Node>;
 
-    /// The node that reports to lead in the highest epoch, if there is one. The caller sets a time
-    /// limit. A node that does not answer must not delay the result for the others.
+    /// Returns the node that claims to lead in the highest epoch, if any. The caller sets a time
+    /// limit. A node that does not respond must not delay the result for the other nodes.
     fn leader(&self) -> BoxFuture<'_, Option<Leader>>;
 
     /// Like [`Cluster::leader`], among the nodes of one service.
@@ -98,18 +102,18 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { self.leader().await.filter(|it| nodes.contains(&it.node)) })
     }
 
-    /// The services without which the node would not survive its start.
+    /// Returns the services without which the node would not survive its start.
     fn needed_at_start(&self, node: Node) -> Vec<Dependency> {
         let _ = node;
         Vec::new()
     }
 
-    /// Learns that a node has lived until the heal of a fault that may end it.
+    /// Records that a node has survived until the heal of a fault that could have ended it.
     fn note_survivor(&self, node: Node) {
         let _ = node;
     }
 
-    /// Learns that a fault has just ended some nodes.
+    /// Records that a fault has just ended some nodes.
     fn note_crash(&self) {}
 
     /// Lets clients work as fast as they can until the result is dropped, if the run allows that.
@@ -126,23 +130,25 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { None })
     }
 
-    /// Writes a key that no later write touches, if there are clients. Ends with that operation.
+    /// Writes a key that no later write touches. The future completes when that write ends. Returns
+    /// `None` if there are no clients.
     fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {
         None
     }
 
-    /// Cuts or restores the power of a node. Without power, it is silent, and nothing else restarts it.
+    /// Cuts or restores the power of a node. Without power, the node is silent, and nothing else
+    /// restarts it.
     fn set_power(&self, node: Node, is_on: bool) -> BoxFuture<'_, ()> {
         Box::pin(async move { self.network().set_power(node, is_on) })
     }
 
-    /// Whether the node is started again however often it ends by itself.
+    /// Returns whether the node is restarted however often it exits by itself.
     fn is_kept_alive(&self, node: Node) -> bool {
         let _ = node;
         false
     }
 
-    /// The open transactions of each node that reports them, with the same rules as
+    /// Returns the open transactions of each node that reports them, with the same rules as
     /// [`Cluster::leader`].
     fn transactions(&self) -> BoxFuture<'_, BTreeMap<Node, Transactions>> {
         Box::pin(async { BTreeMap::new() })
@@ -157,30 +163,32 @@ pub trait Cluster: Send + Sync {
         self.ready(node)
     }
 
-    /// The time of day that the node reports, since 1970, if it does.
+    /// Returns the node's time of day as the time since 1970, if the node reports it.
     fn time_of_day(&self, node: Node) -> BoxFuture<'_, Option<Duration>> {
         let _ = node;
         Box::pin(async { None })
     }
 
-    /// The exit code of a node that has ended itself on request, if the system supports that.
+    /// Returns the exit code of a node that has crashed on request, if the system supports such
+    /// requests.
     fn crash_code(&self) -> Option<i32>;
 
     /// Asks a node to end itself after an output. With `None`, withdraws the request.
     fn crash_at(&self, node: Node, place: Option<&CrashPlace>)
     -> BoxFuture<'_, Result<(), String>>;
 
-    /// Administrative requests, if the cluster supports them.
+    /// Returns the interface for administrative requests, if the cluster supports them.
     fn administration(&self) -> Option<&dyn Administration> {
         None
     }
 
-    /// Changes of members, if commands make them instead of [`Cluster::administration`].
+    /// Returns the interface for membership changes, if commands make them instead of
+    /// [`Cluster::administration`].
     fn member_changes(&self) -> Option<&dyn MemberChanges> {
         None
     }
 
-    /// Changes of versions, if the system has two.
+    /// Returns the interface for version changes, if the system has two versions.
     fn version_changes(&self) -> Option<&dyn VersionChanges> {
         None
     }
@@ -197,7 +205,7 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { Vec::new() })
     }
 
-    /// The files of a node that can be damaged while it is down, if there are any.
+    /// Returns the files of a node that can be damaged while it is down, if there are any.
     fn damageable(&self, node: Node) -> Option<DamageTargets> {
         let _ = node;
         None
@@ -215,20 +223,21 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Tells that a node has restarted with damaged files, so that clients can read there.
+    /// Reports that a node has restarted with damaged files, so that clients can read from that
+    /// node.
     fn read_after_damage(&self, node: Node) {
         let _ = node;
     }
 
-    /// Lets clients pause, and writes one more time, if possible through one of these nodes. `None` if
-    /// there are no clients.
+    /// Pauses the clients and makes one last write, if possible through one of `nodes`. Returns
+    /// `None` if there are no clients.
     fn quiet_period(&self, nodes: &[Node]) -> BoxFuture<'_, Option<QuietPeriod>> {
         let _ = nodes;
         Box::pin(async { None })
     }
 
-    /// May begin maintenance on nodes that are about to crash, as the seed decides. Returns its name
-    /// when the moment for the crash has come.
+    /// May begin maintenance on nodes that are about to crash, as the seed decides. Returns the
+    /// name of the maintenance when the crash is due.
     fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
         let _ = (nodes, seed);
         Box::pin(async { None })
@@ -244,15 +253,15 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { Err("the logs of the nodes cannot be followed".to_owned()) })
     }
 
-    /// The number of client operations that have taken effect so far.
+    /// Returns the number of client operations that have taken effect so far.
     fn served(&self) -> u64 {
         0
     }
 
-    /// Control of its processes.
+    /// Returns the interface that controls the node processes.
     fn processes(&self) -> &dyn Processes;
 
-    /// Control of the links between its nodes.
+    /// Returns the interface that controls the links between the nodes.
     fn network(&self) -> &dyn Network;
 }
 

@@ -1,4 +1,5 @@
-//! The definition of a fault: everything that a schedule needs. `faults/` has all of them.
+//! The types that define a fault, with everything that a schedule needs to know about it. The
+//! definitions of the built-in faults are in `faults/`.
 
 use std::sync::LazyLock;
 
@@ -12,24 +13,24 @@ pub use crate::vocabulary::*;
 /// A fault, and how it is installed, observed and healed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct FaultInfo {
-    /// Its name.
+    /// The kind of fault, which is serialised as its name.
     #[serde(rename = "name")]
     pub fault: FaultKind,
     /// A summary in one line.
     pub about: &'static str,
-    /// How it is installed.
+    /// A description of how the fault is installed.
     pub install: &'static str,
-    /// The observation that proves that it took effect.
+    /// The observation that proves that the fault took effect.
     pub evidence: &'static str,
-    /// How it is healed, and how that is verified.
+    /// A description of how the fault is healed, and how the heal is verified.
     pub heal: &'static str,
-    /// What it hits.
+    /// The part of the cluster that the fault hits.
     #[serde(skip)]
     pub strikes: FaultScope,
-    /// Its possible targets; empty for a partition, which has shapes instead.
+    /// The possible targets; empty for a partition, which has shapes instead.
     #[serde(skip)]
     pub targets: &'static [Target],
-    /// The range of random strengths, if it has a strength.
+    /// The range of random strengths, if the fault has a strength.
     #[serde(skip)]
     pub strengths: Option<(Strength, Strength)>,
     /// A capability that the system must have.
@@ -38,37 +39,37 @@ pub struct FaultInfo {
     /// The minimum number of nodes.
     #[serde(skip)]
     pub nodes_min: u8,
-    /// Its own options in a schedule, such as `shape`.
+    /// The names of the fault's own options in a schedule, such as `shape`.
     #[serde(skip)]
     pub options: &'static [&'static str],
-    /// Whether the others must do without the nodes that it hits.
+    /// True if the rest of the cluster must do without the nodes that the fault hits.
     #[serde(skip)]
     pub takes_nodes_away: bool,
-    /// Whether node processes end because of it.
+    /// The fault's effect on the life of node processes: it never, maybe or always ends them.
     #[serde(skip)]
     pub ends: ExitEffect,
-    /// What its nodes are all the time that it lasts, in words such as `paused`, if the others hear
-    /// nothing of them; otherwise empty. Prefer [`FaultKind::silent_state`].
+    /// The state of the affected nodes, in words such as `paused`, if the other nodes hear nothing
+    /// from them while the fault lasts; otherwise empty. Prefer [`FaultKind::silent_state`].
     #[serde(skip)]
     pub nodes_were: &'static str,
 }
 
-/// What a fault hits.
+/// The part of a cluster that a fault hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultScope {
     /// Node processes.
     Processes,
     /// The time of day that node processes see.
     Clocks,
-    /// Their syncs and writes.
+    /// The syncs and writes of node processes.
     Disks,
     /// The processor time of node processes.
     Means,
-    /// The files that they can open.
+    /// The files that node processes can open.
     Files,
     /// The links between nodes.
     Links,
-    /// The packets on them.
+    /// The packets on the links between nodes.
     Packets,
     /// The cluster itself, which is asked to make a change.
     Cluster,
@@ -78,18 +79,19 @@ pub enum FaultScope {
     Clients,
 }
 
-/// Whether node processes end because of a fault.
+/// The effect of a fault on the life of node processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExitEffect {
-    /// An end would be a crash.
+    /// The processes keep running. An exit would count as a crash.
     Never,
-    /// Some programs end when they lack what the fault takes. They are then restarted.
+    /// Some programs exit when they lack the resource that the fault takes away. They are then
+    /// restarted.
     Maybe,
-    /// The fault ends them, and its heal restarts them.
+    /// The fault ends the processes, and its heal restarts them.
     Always,
 }
 
-/// Every built-in fault.
+/// Returns every built-in fault.
 pub fn faults() -> &'static [FaultInfo] {
     static ALL: LazyLock<Vec<FaultInfo>> =
         LazyLock::new(|| FaultKind::ALL.iter().map(|kind| *kind.info()).collect());
@@ -99,26 +101,28 @@ pub fn faults() -> &'static [FaultInfo] {
 /// The definition of one fault. Its row in the list of faults adds `info.fault` and `info.options`.
 pub(crate) struct FaultDef {
     pub info: FaultInfo,
-    /// Whether it always hits the same node, while no other node is away.
+    /// True if the fault always hits the same node, and only while no other node is away.
     pub is_exclusive: bool,
-    /// For a fault on disks, the calls on files that the harness must intercept.
+    /// For a fault on disks, a function that returns the kind of file call that the harness must
+    /// intercept.
     pub calls: Option<fn(&ScheduledFault) -> DiskCall>,
 }
 
-/// The options that only some kinds of fault have, as a type that holds valid ones.
+/// The validated options that only some kinds of fault have.
 pub(crate) trait KindOptions: Sized {
-    /// Their names in a schedule.
+    /// The names of the options in a schedule.
     const NAMES: &[&str];
 
-    /// Reads them from a schedule for this number of nodes. Fills in the defaults that a saved
-    /// schedule shows.
+    /// Reads the options from a scheduled fault, for a cluster of `nodes` nodes. Fills in the
+    /// defaults that a saved schedule shows.
     fn read(written: &mut ScheduledFault, nodes: usize) -> Result<Self, String>;
 
-    /// Draws them for a fault that already has its time and its targets.
+    /// Chooses random options for a fault that already has its time and its targets.
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions);
 }
 
-/// The defaults of built-in faults, and the definition of those from a system's description.
+/// The defaults for built-in faults. Also serves as the definition of every fault from a system's
+/// description.
 pub(crate) const BASE: FaultDef = FaultDef {
     info: FaultInfo {
         fault: FaultKind::Own(OwnFault("", None)),
@@ -141,52 +145,53 @@ pub(crate) const BASE: FaultDef = FaultDef {
 };
 
 impl FaultKind {
-    /// What is known about it.
+    /// Returns the description and the requirements of the fault.
     pub fn info(self) -> &'static FaultInfo {
         &self.def().info
     }
 
-    /// The possible targets; empty for a partition, which has shapes instead.
+    /// Returns the possible targets; empty for a partition, which has shapes instead.
     pub fn targets(self) -> &'static [Target] {
         self.info().targets
     }
 
-    /// The state of its nodes, such as `paused`, if the others hear nothing of them while it lasts.
+    /// Returns the state of the affected nodes, such as `paused`, if the other nodes hear nothing
+    /// from them while the fault lasts.
     pub fn silent_state(self) -> Option<&'static str> {
         Some(self.info().nodes_were).filter(|state| !state.is_empty())
     }
 
-    /// The range of random strengths, if the fault has a strength.
+    /// Returns the range of random strengths, if the fault has a strength.
     pub fn strengths(self) -> Option<(Strength, Strength)> {
         self.info().strengths
     }
 
-    /// Whether it has an option with this name in a schedule, such as `shape`.
+    /// Returns whether the fault has an option with this name in a schedule, such as `shape`.
     pub fn has(self, option: &str) -> bool {
         self.info().options.contains(&option)
     }
 
-    /// Like [`has`](Self::has), for an option that code asks about.
+    /// Like [`has`](Self::has), but takes a `FaultOption` instead of a name.
     pub fn has_option(self, option: FaultOption) -> bool {
         self.has(option.name())
     }
 
-    /// Whether it comes from a system's description, and is not built in.
+    /// Returns whether the fault comes from a system's description, and is not built in.
     pub fn is_own(self) -> bool {
         matches!(self, FaultKind::Own(OwnFault(_, None)))
     }
 
-    /// Whether it is a fault on packets, which needs a switch.
+    /// Returns whether the fault acts on packets, which needs the virtual network.
     pub fn is_on_packets(self) -> bool {
         self.info().strikes == FaultScope::Packets
     }
 
-    /// Whether it changes the traffic on links that stay open.
+    /// Returns whether the fault changes the traffic on links that stay open.
     pub fn treats_traffic(self) -> bool {
         self.is_on_packets() || self == FaultKind::HELD_LINKS
     }
 
-    /// Whether it is a fault between clients and nodes, which needs a switch.
+    /// Returns whether the fault acts between clients and nodes, which needs the virtual network.
     pub fn is_on_clients(self) -> bool {
         self.info().strikes == FaultScope::Clients
     }
@@ -195,38 +200,40 @@ impl FaultKind {
         matches!(self.info().strikes, FaultScope::Links | FaultScope::Packets)
     }
 
-    /// Whether no other such fault may hit the same nodes. A node that is away sends no packets, and
-    /// the effect of a command is unknown.
+    /// Returns whether the fault claims its nodes, so that no other claiming fault may hit them.
+    /// Such faults must not overlap: a node that is away sends no packets, and the effect of a
+    /// command is unknown.
     pub fn claims_nodes(self) -> bool {
         !matches!(self.info().strikes, FaultScope::Links | FaultScope::Cluster)
     }
 
-    /// Whether the harness must intercept syncs or writes for it.
+    /// Returns whether the harness must intercept syncs or writes for the fault.
     pub fn is_on_disks(self) -> bool {
         self.info().strikes == FaultScope::Disks
     }
 
-    /// Whether it is a request to the cluster, which needs a leader. Processes and links are
-    /// untouched.
+    /// Returns whether the fault is a request to the cluster, which needs a leader. Such a fault
+    /// leaves processes and links untouched.
     pub fn is_asked_for(self) -> bool {
         self.info().strikes == FaultScope::Cluster
     }
 
-    /// Whether it waits for its turn in a cluster that recovers slowly. An upgrade goes on beside
-    /// the other faults, so that they meet a cluster with both versions.
+    /// Returns whether the fault waits for its turn in a cluster that recovers slowly. An upgrade
+    /// runs alongside the other faults, so that they hit a cluster with both versions.
     pub(crate) fn takes_turns(self) -> bool {
         !self.is_asked_for() && self != FaultKind::Upgrade
     }
 
-    /// Whether it ends node processes, which restart when it is over.
+    /// Returns whether the fault ends node processes, which restart when it is over.
     pub fn ends_processes(self) -> bool {
         self.info().ends == ExitEffect::Always
     }
 }
 
 impl Strength {
-    /// Whether a fault of this kind can have this strength.
+    /// Returns whether a fault of `kind` can have this strength.
     pub fn fits(self, kind: FaultKind) -> bool {
+        // Zeroing both numbers compares only the variants, that is, the units.
         let same = |known: Strength| known.with(0) == self.with(0);
         let is_possible = match self {
             Strength::Percent(number) => (1..=100).contains(&number),
@@ -240,7 +247,7 @@ impl Strength {
 #[doc(hidden)] // former names
 pub use self::{ExitEffect as Ends, FaultScope as Struck};
 
-/// An option of a scheduled fault that changes how the fault is drawn or what it needs.
+/// An option of a scheduled fault that changes how the fault is generated or what it needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum FaultOption {
@@ -248,18 +255,18 @@ pub enum FaultOption {
     Clock,
     /// The place at which a node crashes.
     Crash,
-    /// What happens to the connections over a cut link.
+    /// The treatment of the connections over a cut link.
     Cut,
     /// The way in which files are damaged.
     Damage,
-    /// Whether the clients pause before the fault.
+    /// The choice to pause the clients before the fault.
     Quiet,
     /// The shape of a partition.
     Shape,
 }
 
 impl FaultOption {
-    /// Its name in a schedule.
+    /// Returns the name of the option in a schedule.
     pub fn name(self) -> &'static str {
         match self {
             FaultOption::Clock => "clock",

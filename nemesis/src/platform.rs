@@ -1,11 +1,12 @@
-//! Checks whether this machine supports a fault.
+//! Checks whether this host supports a fault.
 
 use std::path::PathBuf;
 
 use crate::fault::{FaultKind, FaultScope};
 
 impl FaultScope {
-    /// Why this machine cannot inject such faults into nodes with these programs, if it cannot.
+    /// Returns why this host cannot inject such faults into nodes with these programs, or `None` if
+    /// it can.
     pub fn lacking(self, programs: &[PathBuf]) -> Option<String> {
         match self {
             #[cfg(unix)]
@@ -22,7 +23,8 @@ impl FaultScope {
 }
 
 impl FaultKind {
-    /// Why this machine cannot inject it into nodes with these programs, if it cannot.
+    /// Returns why this host cannot inject the fault into nodes with these programs, or `None` if
+    /// it can.
     pub fn lacking(self, programs: &[PathBuf]) -> Option<String> {
         self.info().strikes.lacking(programs)
     }

@@ -29,37 +29,41 @@ tribunal_histories::named_enum! {
 /// The name of the fact that the harness has failed halfway through a change to the files of a node.
 pub const SPOILT_DISK: &str = "spoilt_disk";
 
-/// The name of the fact that says, for each such disk, why a power loss has not tested all of it.
+/// The name of the fact that says, for each affected disk, why a power loss has not tested all of
+/// it.
 pub const UNTESTED_DISKS: &str = "untested_disks";
 
-/// The fact that names the nodes that ended right after the last write was acknowledged.
+/// The name of the fact that lists the nodes that ended right after the last write was
+/// acknowledged.
 pub const AFTER_ACKNOWLEDGED: &str = "after_acknowledged_write";
 
-/// The fact that says how many milliseconds a fault waited for its targets.
+/// The name of the fact that says how many milliseconds a fault waited for its targets.
 pub const LATE: &str = "late_ms";
 
-/// The fact that has the effect of a fault on an edge for each pair of nodes, such as `app-1->db`.
+/// The name of the fact with the effect of a fault on an edge, for each pair of nodes, such as
+/// `app-1->db`.
 pub const LINKS: &str = "links";
 
-/// The fact that a fault was skipped or healed early, because all faults were suspended.
+/// The name of the fact that a fault was skipped or healed early, because all faults were
+/// suspended.
 pub const SUSPENDED: &str = "suspended";
 
-/// The fact that has the moment at which a fault came, such as `at its first write to wal/*`.
+/// The name of the fact with a fault's trigger point, such as `at its first write to wal/*`.
 pub const MOMENT: &str = "moment";
 
-/// The fact that a fault hit its targets one at a time.
+/// The name of the fact that a fault hit its targets one at a time.
 pub const ROLLING: &str = "rolling";
 
-/// The fact that a fault was skipped because its moment did not come.
+/// The name of the fact that a fault was skipped because its trigger point was never reached.
 pub const MISSED_MOMENT: &str = "missed_moment";
 
-/// The fact with the number of cut links, if no node sent anything over them.
+/// The name of the fact with the number of cut links, if no node sent anything over them.
 pub(crate) const QUIET_LINKS: &str = "quiet_links";
 
-/// The fact with the role by which a fault chose its node.
+/// The name of the fact with the role by which a fault chose its node.
 pub(crate) const ROLE: &str = "role";
 
-/// The fact with the milliseconds that each restarted node took to become ready.
+/// The name of the fact with the milliseconds that each restarted node took to become ready.
 pub(crate) const READY_AFTER: &str = "ready_after_ms";
 
 /// Observations: a sentence for people, and facts for programs.
@@ -74,15 +78,15 @@ pub struct Evidence {
 /// The times of a fault, in nanoseconds since the start of the run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Times {
-    /// The installation began. The fault has no effect before this.
+    /// The time at which the installation began. The fault has no effect before this.
     pub began_ns: u64,
-    /// The effect was observed.
+    /// The time at which the effect was observed.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub effective_ns: Option<u64>,
-    /// The heal began.
+    /// The time at which the heal began.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub heal_began_ns: Option<u64>,
-    /// The heal was verified. The fault has no effect after this.
+    /// The time at which the heal was verified. The fault has no effect after this.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub healed_ns: Option<u64>,
 }
@@ -90,25 +94,26 @@ pub struct Times {
 /// The outcome of one fault of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultReport {
-    /// Its position in the schedule, from 0. Its events in the history have the same number.
+    /// The fault's position in the schedule, from 0. Its events in the history have the same
+    /// number.
     pub id: u64,
     /// The kind of fault.
     pub fault: FaultKind,
-    /// How a partition divided the cluster.
+    /// The shape in which a partition divided the cluster.
     pub shape: Option<Shape>,
-    /// How a partition cut the links.
+    /// The way in which a partition cut the links.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cut: Option<Cut>,
     /// The output after which a node was asked to end itself.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub crash: Option<CrashPlace>,
-    /// The strength.
+    /// The strength, for faults that have a strength.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub strength: Option<Strength>,
     /// The damage to a file.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub damage: Option<Damage>,
-    /// The event that it waited for.
+    /// The event that the fault waited for.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub after: Option<TriggerEvent>,
     /// The sync at which the power was lost.
@@ -117,34 +122,35 @@ pub struct FaultReport {
     /// The error with which calls on files failed.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub error: Option<DiskError>,
-    /// The kind of those calls.
+    /// The kind of the calls that failed.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub call: Option<DiskCall>,
-    /// The files whose calls counted.
+    /// The pattern for the files whose calls counted.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub file: Option<String>,
     /// The change to a clock.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub clock: Option<ClockChange>,
-    /// The names of the nodes that it hit.
+    /// The names of the nodes that the fault hit.
     pub targets: Vec<String>,
-    /// The outcome of its installation.
+    /// The outcome of the installation.
     pub outcome: Outcome,
-    /// Why it was skipped, hit fewer nodes, is indeterminate, had no effect or did not heal.
+    /// The reason why the fault was skipped, hit fewer nodes, is indeterminate, had no effect or
+    /// did not heal.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
-    /// Whether an effect was observed.
+    /// True if an effect was observed.
     pub effective: bool,
-    /// Whether it was healed, and the heal verified.
+    /// True if the fault was healed, and the heal verified.
     pub healed: bool,
-    /// The observations.
+    /// The observations of the fault's effect and heal.
     pub evidence: Evidence,
-    /// The times.
+    /// The times of the fault's stages.
     #[serde(flatten)]
     pub times: Times,
 }
 
-/// What the event at the beginning leaves out.
+/// The fields that only the event at a fault's end has.
 #[cfg(unix)]
 const END_FIELDS: [&str; 5] = ["after", "outcome", "effective", "healed", "evidence"];
 
@@ -177,13 +183,13 @@ impl FaultReport {
         }
     }
 
-    /// The time from its beginning to that of its heal.
+    /// Returns the time from the fault's beginning to the beginning of its heal.
     pub fn time_until_heal(&self) -> Option<Duration> {
         let lasted_ns = self.times.heal_began_ns?.checked_sub(self.times.began_ns);
         lasted_ns.map(Duration::from_nanos)
     }
 
-    /// The moment at which it came, in words, if it was aimed at one.
+    /// Returns a description of the fault's trigger point, if it had one.
     pub fn moment(&self) -> Option<&str> {
         match self.evidence.facts.get(MOMENT)? {
             Value::Text(words) => Some(words),
@@ -191,22 +197,23 @@ impl FaultReport {
         }
     }
 
-    /// Whether it was aimed at a moment that did not come.
+    /// Returns whether the fault waited for a trigger point that was never reached.
     pub fn has_missed_moment(&self) -> bool {
         self.evidence.facts.contains_key(MISSED_MOMENT)
     }
 
-    /// Whether it has cut its links, but had no effect because no node sent anything over them.
+    /// Returns whether the fault cut its links, but had no effect because no node sent anything
+    /// over them.
     pub fn has_met_quiet_links(&self) -> bool {
         self.evidence.facts.contains_key(QUIET_LINKS)
     }
 
-    /// Whether it chose its node by a role, such as the leader.
+    /// Returns whether the fault chose its node by a role, such as the leader.
     pub fn has_hit_role(&self) -> bool {
         self.evidence.facts.contains_key(ROLE)
     }
 
-    /// For each node that it restarted, the milliseconds until the node was ready.
+    /// Returns, for each node that the fault restarted, the milliseconds until the node was ready.
     pub fn restart_times_ms(&self) -> Vec<u64> {
         let Some(Value::Map(by_node)) = self.evidence.facts.get(READY_AFTER) else {
             return Vec::new();
@@ -218,7 +225,8 @@ impl FaultReport {
         times.collect()
     }
 
-    /// The event for the history: first the plan, at the end everything that happened.
+    /// Returns the value of the event for the history: the plan at the beginning, and everything
+    /// that happened at the end.
     #[cfg(unix)]
     fn event(&self, edge: Edge) -> Value {
         // The report is plain data without floating point, which a history can hold.
@@ -247,13 +255,13 @@ pub struct Notice {
     pub fault: u64,
     /// The kind of fault: the event's `f`.
     pub kind: FaultKind,
-    /// Its start or its end.
+    /// The edge that the notice announces: the fault's start or its end.
     pub edge: Edge,
     /// The details: the event's `value`.
     pub value: Value,
     /// Nanoseconds since the run began.
     pub time_ns: u64,
-    /// The report so far. It is complete at the end.
+    /// The fault's report so far. It is complete in the notice of the end.
     pub report: FaultReport,
 }
 
@@ -281,7 +289,7 @@ pub struct Healing {
 }
 
 impl Healing {
-    /// Whether every fault is healed.
+    /// Returns whether every fault is healed.
     pub fn complete(&self) -> bool {
         self.unhealed.is_empty()
     }

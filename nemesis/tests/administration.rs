@@ -1,5 +1,5 @@
-//! Faults that ask the cluster for something, against a cluster that is told
-//! what to answer: each counts only by what the nodes say of themselves.
+//! Tests the faults that send requests to the cluster, against a fake cluster with scripted
+//! responses. Each fault counts only if the status of the nodes shows its effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -23,11 +23,11 @@ const NODES: usize = 3;
 /// Three nodes of which the first leads.
 struct FakeCluster {
     standings: Mutex<BTreeMap<Node, NodeStatus>>,
-    /// Whether what is asked takes effect.
+    /// True if requests take effect.
     obeys: bool,
-    /// Until when nobody leads.
+    /// The time until which no node leads.
     leaderless_until: Mutex<Instant>,
-    /// How long nobody leads once a member was removed.
+    /// The time for which no node leads after a member was removed.
     leaderless_after: Duration,
     /// Processes that do not run.
     absent: BTreeSet<Node>,
@@ -56,7 +56,7 @@ impl FakeCluster {
         }
     }
 
-    /// Changes what is said, if the cluster obeys, and answers that it did.
+    /// Changes the reported status if the cluster obeys, and reports success either way.
     fn change(&self, change: impl FnOnce(&mut BTreeMap<Node, NodeStatus>)) -> Result<(), String> {
         if self.obeys {
             change(&mut self.standings.lock().unwrap());
@@ -93,7 +93,7 @@ impl Administration for FakeCluster {
         })
     }
 
-    /// A learner first, then a voter.
+    /// Makes a node a learner first, and a voter at the next request.
     fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
         self.change_members(leader, |members| {
             if members.learners.remove(&node) {
@@ -104,7 +104,7 @@ impl Administration for FakeCluster {
         })
     }
 
-    /// As a leader that made way: it cannot say that it worked out.
+    /// Acts like a leader that has stepped down, and so cannot confirm the transfer.
     fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>> {
         let _ = self.change(|standings| {
             standings.get_mut(&leader).expect("it is asked").leads = false;
@@ -179,17 +179,17 @@ impl Processes for FakeCluster {
 /// The time for a request that must succeed. Only a failing test waits this long.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// What becomes of one fault; and of the nemesis, for what it heals at last.
+/// Runs one fault. Returns its report, and the nemesis for the final heal.
 async fn report(cluster: FakeCluster, fault: &str) -> (FaultReport, Nemesis, Arc<FakeCluster>) {
     report_until(Duration::ZERO, cluster, fault).await
 }
 
-/// The same for a cluster that obeys, however long that takes.
+/// Like `report`, for a cluster that obeys, however long that takes.
 async fn report_success(fault: &str) -> (FaultReport, Nemesis, Arc<FakeCluster>) {
     report_until(DEADLINE, FakeCluster::new(true), fault).await
 }
 
-/// The same, where there is time for faults until `end`.
+/// Like `report`, with time for faults until `end`.
 async fn report_until(
     end: Duration,
     cluster: FakeCluster,

@@ -1,11 +1,11 @@
-//! Links for tests that are about something else.
+//! Fake links for tests that do not concern the network.
 
 use std::time::Duration;
 
 use tribunal_nemesis::links::{Counters, DrainResult, Link, LinkError, Probe};
 use tribunal_nemesis::{BoxFuture, Cut, Network};
 
-/// A network that takes every cut and does nothing.
+/// A network that accepts every cut and does nothing.
 pub struct Painted;
 
 impl Network for Painted {

@@ -1,4 +1,4 @@
-//! Faults on real processes and links.
+//! Tests of faults on real processes and links.
 
 mod administration;
 mod fake_links;

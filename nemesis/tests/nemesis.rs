@@ -1,7 +1,7 @@
-//! Whole faults: installed, shown to have taken effect, healed, verified.
+//! Tests whole faults: each is installed, shown to have taken effect, healed and verified.
 //!
-//! Node processes are shells that sleep; what the links lead to are echoing
-//! listeners in this process, so that a link and a node can fail apart.
+//! Node processes are shells that sleep. The links lead to echoing listeners in this process, so
+//! that a link and a node can fail separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -48,13 +48,13 @@ struct TestCluster {
     network: Box<dyn Network>,
     leader: Mutex<Option<Leader>>,
     served: AtomicU64,
-    /// What the nodes say of transactions, from which time on.
+    /// The transactions that the nodes report, and the time from which they do.
     transactions: Mutex<(Option<Instant>, BTreeMap<Node, Transactions>)>,
     unready: Mutex<Option<Node>>,
-    /// Which node cannot be told to forget a crash.
+    /// The node that does not respond when a crash request is withdrawn.
     deaf: Mutex<Option<Node>>,
-    /// How often it was asked whether anything is still to be repaired: as long as there is the
-    /// file `repairs`.
+    /// The number of checks for pending repairs. Repairs are pending as long as the file `repairs`
+    /// exists.
     asked_for_repairs: AtomicU64,
     _listeners: JoinSet<()>,
 }
@@ -116,7 +116,7 @@ impl Cluster for TestCluster {
         Some(86)
     }
 
-    /// A node is asked by a file that bears its name.
+    /// Asks a node to crash through a file that bears its name.
     fn crash_at(
         &self,
         node: Node,
@@ -136,7 +136,7 @@ impl Cluster for TestCluster {
         })
     }
 
-    /// Lets a node sleep. It wakes up again from a nap alone, though every command ends well.
+    /// Lets a node sleep. The node wakes up again only from a nap, although every command succeeds.
     fn own_fault<'a>(
         &'a self,
         fault: &'a str,
@@ -175,7 +175,7 @@ impl Cluster for TestCluster {
 }
 
 impl TestCluster {
-    /// Data of a node that has some.
+    /// Returns the path of a node's data.
     fn data(&self, node: Node) -> PathBuf {
         self.folder.path().join(format!("data-n{node}"))
     }
@@ -212,8 +212,8 @@ fn chatting(listeners: &mut JoinSet<()>, to: SocketAddr) {
     });
 }
 
-/// Links on which a cut always meets traffic, however short it is and however slow the machine: the
-/// probe that follows a cut waits for that.
+/// Links on which a cut always stops some traffic, however short the cut is and however slow the
+/// host. The probe that follows a cut waits for that traffic.
 struct BusyLinks(Links);
 
 impl Network for BusyLinks {
@@ -252,7 +252,7 @@ impl Network for BusyLinks {
 
 struct Run {
     cluster: Arc<TestCluster>,
-    /// Where node 1 reaches node 3.
+    /// The address at which node 1 reaches node 3.
     link: Option<SocketAddr>,
     nemesis: Nemesis,
     notices: UnboundedReceiver<Notice>,
@@ -503,14 +503,14 @@ async fn a_terminated_node_ends_as_it_likes() {
     let run = run_with_traps().await;
     let reports = run.reports(&fault).await;
     assert_healed(&reports[0]);
-    // Nobody goes before the one before is back.
+    // No node is shut down before the previous node is back.
     let says = &reports[0].evidence.says;
     let at = |text: &str| says.find(text).unwrap_or_else(|| panic!("{text}: {says}"));
     assert!(at("n1 ready again") < at("n2 (pid") && at("n2 ready again") < at("n3 (pid"));
     assert!(run.all_run());
 }
 
-/// Lets a fault last until it was seen to work, then until `done`.
+/// Keeps a fault in place until it has taken effect and `done` has completed.
 async fn struck(run: &Run, fault: &str, done: impl AsyncFnOnce()) -> FaultReport {
     let fault = fault.replacen('{', r#"{"at":"0s","for":"1h","#, 1);
     let running = run.start(&fault, Duration::from_secs(7200));
@@ -522,7 +522,7 @@ async fn struck(run: &Run, fault: &str, done: impl AsyncFnOnce()) -> FaultReport
     report
 }
 
-/// What a node that writes down what time it is has written last, in hours from now.
+/// Returns the latest time that a node has written to its file, in hours from now.
 #[cfg(target_os = "linux")]
 async fn hours_from_now(run: &Run, node: Node) -> i64 {
     let file = run.cluster.folder.path().join(format!("time-n{node}"));
@@ -570,7 +570,7 @@ async fn a_clock_is_moved_by_one_fault_at_a_time() {
     assert!(reports.iter().all(|report| report.healed), "{reports:?}");
 }
 
-/// Writes numbers and syncs each, until the file is there from an earlier start.
+/// A script that writes numbers and syncs each, unless the file exists from an earlier start.
 #[cfg(target_os = "linux")]
 const SYNCS: &str = r#"
     [ ! -e disk-$0/log ] || exec sleep 1000
@@ -589,7 +589,7 @@ async fn a_power_loss_takes_what_was_not_synced_and_nothing_else() {
             r#"{"fault":"power-loss","sync":5,"targets":["n2"]}"#,
             "sync 5",
         ),
-        // What was written before the sync that it waits for is not safe either.
+        // Data that was written just before the awaited sync is not safe either.
         (
             r#"{"after":{"sync":5},"fault":"power-loss","targets":["n2"]}"#,
             "sync 1",
@@ -616,7 +616,7 @@ async fn loses_what_was_not_synced(fault: &str, said: &str) {
         left.starts_with(&synced) && synced.len() >= 4,
         "{left:?} {synced:?}"
     );
-    // Of the next line, which was being synced, a part is left at most.
+    // At most a part is left of the next line, which was being synced.
     let next = (synced.len() + 1).to_string();
     assert!(
         left[synced.len()..]
@@ -629,7 +629,7 @@ async fn loses_what_was_not_synced(fault: &str, said: &str) {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_fault_that_comes_at_a_call_is_there_before_it_is_done() {
-    // What is written to other files does not count.
+    // Writes to other files do not count.
     for (call, written_not_synced) in [(r#"{"sync":9}"#, 1), (r#"{"write":9},"file":"lo*""#, 0)] {
         is_killed_at(call, written_not_synced).await;
     }
@@ -733,7 +733,8 @@ async fn a_power_loss_spares_a_file_that_was_written_with_o_sync_under_another_n
     assert_eq!(read_in(&run, "disk-n2/meta"), format!("{}\n", synced + 1));
 }
 
-/// A node that appends to `log` forever. It runs `before` once, and `after` behind each write.
+/// Starts a node that appends to `log` forever. The node runs `before` once, and `after` after each
+/// write.
 #[cfg(target_os = "linux")]
 async fn run_appending(before: &str, after: &str) -> Run {
     let script = format!(
@@ -813,7 +814,7 @@ async fn a_sync_of_another_file_or_file_system_saves_nothing() {
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_power_loss_during_a_disk_error_takes_the_data_of_the_failed_syncs() {
-    // It ignores its errors, and writes to `failed` from the third one on.
+    // The script ignores its errors, and writes to `failed` from the third error on.
     let script = r#"
         [ ! -e disk-$0/log ] || exec sleep 1000
         mkdir disk-$0
@@ -875,7 +876,7 @@ async fn a_node_that_refuses_damaged_files_gets_them_back() {
     while !run.cluster.data(2).exists() || run.cluster.ready(2).await.is_err() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
-    // Without room, the fault would be skipped if the machine stalls for its 200 ms.
+    // Without spare time, the fault would be skipped if the host stalls for the fault's 200 ms.
     let damage =
         r#"{"at":"10ms","for":"200ms","fault":"damage","damage":"delete","targets":["n2"]}"#;
     run.start(damage, DEADLINE).await.unwrap();
@@ -910,7 +911,7 @@ async fn the_last_fault_strikes_nobody_while_something_is_repaired() {
     assert!(run.all_run());
 }
 
-/// Ends with a code once it is asked to, if it is the first node.
+/// A script that exits with a code on request, if it runs as the first node.
 const CRASHES: &str = r#"
     [ $0 = n1 ] || exec sleep 1000
     while [ ! -e crash-$0 ]; do sleep 0.01; done
@@ -923,7 +924,7 @@ fn crash_at(targets: &str) -> String {
     )
 }
 
-/// Without times: it lasts until a node has crashed.
+/// A `crash-at` fault without times, which lasts until a node has crashed.
 const CRASH_ALL: &str =
     r#"{"fault":"crash-at","crash":{"after":"send","ordinal":2},"targets":"all"}"#;
 
@@ -1026,7 +1027,7 @@ async fn a_pause_is_effective_when_all_threads_stopped_and_healed_when_they_run(
 async fn a_node_in_a_storm_is_killed_more_than_once_and_comes_back() {
     let run = run().await;
     let storm = r#"{"fault":"restart-storm","targets":["n1","n2"]}"#;
-    // After the first kill, two more processes of a node prove another one.
+    // After the first kill, two more processes of a node prove a second kill.
     let mut pids = BTreeSet::new();
     let has_two_processes = || {
         if let ProcessState::Running { pid } = run.cluster.supervisor.state(1) {
@@ -1041,7 +1042,7 @@ async fn a_node_in_a_storm_is_killed_more_than_once_and_comes_back() {
     assert!(kills > 1 && run.all_run(), "{report:?}");
 }
 
-/// Says each time whether it could open a file.
+/// A script that repeatedly prints whether it could open a file.
 #[cfg(target_os = "linux")]
 const OPENS: &str = "while :; do true < /dev/null && echo opened || echo refused; sleep 0.01; done";
 
@@ -1122,7 +1123,7 @@ async fn overlapping_partitions_heal_when_no_other_cuts_their_links() {
     run.wait_for_report(0, is_waiting).await;
     let reports = run.heal(running).await;
     reports.iter().for_each(assert_healed);
-    // The links between the two were cut by both.
+    // Both partitions cut the links between the two nodes.
     let [first, second] = &reports[..] else {
         panic!("{reports:?}")
     };
@@ -1225,8 +1226,8 @@ async fn a_fault_waits_for_its_event_and_is_skipped_if_that_never_comes() {
     assert_eq!(why, Some("waited in vain until there is a new leader"));
 }
 
-/// What three nodes say of transactions: of how many they coordinate none is
-/// decided, and about how many they are in doubt.
+/// Returns the transactions that three nodes report. Each pair has the number that a node
+/// coordinates and has not decided, and the number about which it is in doubt.
 fn said(of_nodes: [(u64, u64); NODES]) -> BTreeMap<Node, Transactions> {
     let of_nodes = of_nodes.map(|(undecided, in_doubt)| Transactions {
         undecided,
@@ -1420,7 +1421,7 @@ async fn a_node_that_does_not_become_ready_is_not_healed_until_it_is() {
 
 #[tokio::test]
 async fn a_node_that_ends_after_its_restart_is_not_healed() {
-    // The second start finds the first one's file, and fails.
+    // The second start finds the file of the first start, and fails.
     let run = run_with("[ -e $0 ] && exit 9; : > $0; exec sleep 1000", false).await;
     while !run.cluster.folder.path().join("n1").exists() {
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -1462,7 +1463,7 @@ async fn a_node_that_died_of_itself_is_not_killed_again() {
 mod sweeps {
     use super::*;
 
-    /// Two nodes want a processor all the time, and one gets it.
+    /// Two nodes want a processor all the time, and only one of them gets it.
     #[cfg(target_os = "linux")]
     #[tokio::test]
     #[ignore = "a sweep: run by .ci/run all"]
@@ -1475,7 +1476,7 @@ mod sweeps {
         let processes = run.cluster.processes();
         let starve = r#"{"fault":"starve","strength":"10%","targets":["n1"]}"#;
         let mut used = [Duration::ZERO; 2];
-        // On a busy machine, it takes longer until there is enough processor time to compare.
+        // On a busy host, it takes longer until there is enough processor time to compare.
         let report = struck(&run, starve, async || {
             let before = [1, 2].map(|node| processes.cpu_time(node).unwrap());
             wait_until(|| {

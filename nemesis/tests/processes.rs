@@ -1,4 +1,4 @@
-//! Node processes, with real ones.
+//! Tests the supervisor with real processes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -19,7 +19,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 const SIGTERM: i32 = 15;
 const SIGKILL: i32 = 9;
 
-/// A node whose program is a shell script, in a folder of its own.
+/// Returns the command of a node whose program is a shell script, in a folder of its own.
 fn script(folder: &Path, text: &str) -> NodeCommand {
     NodeCommand {
         program: PathBuf::from("/bin/sh"),
@@ -53,7 +53,7 @@ impl Fixture {
             .unwrap()
     }
 
-    /// Starts a script that says `up` when it is ready for what comes.
+    /// Starts a script, and waits until it prints `up`.
     async fn start_up(&self, text: &str) -> u32 {
         let pid = self.start(text).await;
         self.says("up\n").await;
@@ -82,14 +82,14 @@ impl Fixture {
     }
 }
 
-/// A pipe by name that says when the last of its writers is gone.
+/// A named pipe that shows when the last of its writers is gone.
 struct Witness {
     path: PathBuf,
     lines: mpsc::Receiver<Option<String>>,
 }
 
-/// Whatever opens the pipe for writing writes a line; its end is passed on as
-/// none.
+/// Creates the pipe. Each process that opens it for writing writes a line, and the end of the pipe
+/// is passed on as `None`.
 fn witness(folder: &Path) -> Witness {
     let path = folder.join("alive");
     assert!(
@@ -113,14 +113,14 @@ fn witness(folder: &Path) -> Witness {
 }
 
 impl Witness {
-    /// A script that holds the pipe open, and so does a child of its.
+    /// Returns a script that holds the pipe open, and has a child that does too.
     fn script(&self) -> String {
         let pipe = self.path.display();
         format!("exec 3>{pipe}; sleep 1000 & echo up >&3; exec sleep 1000")
     }
 
-    /// A script whose child holds the pipe open in a session of its own, and that goes on
-    /// in this way once it does.
+    /// Returns a script whose child holds the pipe open in a session of its own. Once the child
+    /// does, the script continues with `then`.
     #[cfg(target_os = "linux")]
     fn daemon(&self, then: &str) -> String {
         let pipe = self.path.display();
@@ -208,7 +208,7 @@ async fn a_node_is_paused_even_while_it_starts_others() {
     }
 }
 
-/// It inherits the limit of who started it.
+/// A process that starts during the fault inherits the limit of its parent.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn who_is_started_while_files_are_few_may_open_as_many_as_the_others_afterwards() {
@@ -239,8 +239,8 @@ async fn who_is_started_while_files_are_few_may_open_as_many_as_the_others_after
     assert_eq!([limit(&first.to_string()), limit(late)], [&*before; 2]);
 }
 
-/// As a server does whose first thread only starts the others: to the kernel it is a zombie
-/// whose threads live.
+/// Some servers use their first thread only to start the other threads. To the kernel, such a
+/// process is a zombie whose threads live.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_node_whose_first_thread_has_ended_runs_and_is_struck_all_the_same() {
@@ -401,7 +401,7 @@ async fn what_a_node_leaves_behind_goes_with_it() {
     assert_eq!(witness.next(), None);
 }
 
-/// As PostgreSQL's processes do, and those of a daemon.
+/// PostgreSQL's processes leave their group, and so do those of a daemon.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn who_leaves_the_group_is_of_the_node_all_the_same() {
@@ -427,7 +427,7 @@ async fn who_leaves_the_group_is_of_the_node_all_the_same() {
     }
 }
 
-/// Its parents are gone before anybody could have looked.
+/// The daemon's parents are gone before the supervisor could have seen them.
 #[cfg(target_os = "linux")]
 #[tokio::test]
 async fn a_daemon_whose_node_ends_at_once_goes_with_it() {
@@ -439,7 +439,7 @@ async fn a_daemon_whose_node_ends_at_once_goes_with_it() {
     assert_eq!(witness.next(), None);
 }
 
-/// Not a test of its own: the harness that the next test kills.
+/// The harness that the next test kills. This is not a test of its own.
 #[test]
 #[ignore = "only as a child of the test of a killed harness"]
 fn a_harness() {
@@ -467,7 +467,7 @@ fn a_harness_that_is_killed_leaves_no_session_behind() {
     leaves_nothing(|witness| witness.daemon("exec sleep 1000"));
 }
 
-/// Kills a harness whose node runs such a script.
+/// Kills a harness whose node runs this script, and checks that no process survives.
 fn leaves_nothing(script: impl Fn(&Witness) -> String) {
     let folder = tempfile::tempdir().unwrap();
     let witness = witness(folder.path());

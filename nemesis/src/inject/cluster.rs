@@ -21,6 +21,8 @@ impl NemesisCore {
         admin.ok_or("the cluster does not support such requests")
     }
 
+    /// Repeats `attempt` until it succeeds or the deadline passes. On failure, returns the last
+    /// error.
     pub(crate) async fn retry<T, F: Future<Output = Result<T, String>>>(
         &self,
         until: RetryUntil,
@@ -36,6 +38,7 @@ impl NemesisCore {
             match within(left, attempt()).await {
                 Some(Ok(done)) => return Ok(done),
                 Some(Err(reason)) => why = reason,
+                // The deadline cut this attempt short, so report the error of the previous attempt.
                 None => return Err(why),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
@@ -43,6 +46,7 @@ impl NemesisCore {
         Err(why)
     }
 
+    /// Returns the node that claims to lead in the highest epoch, with its status.
     pub(crate) async fn leader_status(&self) -> Result<(Leader, NodeStatus), String> {
         let statuses = self.statuses().await?;
         let leaders = statuses.into_iter().filter(|(_, status)| status.leads);
@@ -52,6 +56,7 @@ impl NemesisCore {
         Ok((Leader { node, epoch }, status))
     }
 
+    /// Returns the leader, and the members that it reports.
     pub(crate) async fn members(&self) -> Result<(Leader, Members), String> {
         let (leader, status) = self.leader_status().await?;
         let members = status.members.ok_or("the leader reports no members")?;
@@ -71,7 +76,7 @@ impl NemesisCore {
         answer.unwrap_or_else(|| Err("no response in time".to_owned()))
     }
 
-    /// Adds a node again until it is a voter.
+    /// Repeats the request to add a node until the node is a voter.
     pub(crate) async fn rejoin(&self, node: Node) -> Result<(), String> {
         let limit = Instant::now() + self.limits.rejoin;
         let attempt = || async move {
@@ -81,12 +86,13 @@ impl NemesisCore {
             }
             self.await_reply(self.admin()?.add(leader.node, node))
                 .await?;
+            // The next attempt checks the effect of this request.
             Err("it is not a voter yet".to_owned())
         };
         self.retry(RetryUntil::Heal(limit), attempt).await
     }
 
-    /// Adds every missing member again, and returns those for which that failed.
+    /// Adds every removed member again. Returns the nodes for which that failed, with the reasons.
     pub(crate) async fn sweep_members(&self) -> Vec<(Node, String)> {
         let expelled = self.lock().removed.clone();
         if self.admin().is_err() {
@@ -99,7 +105,7 @@ impl NemesisCore {
         join_all(rejoining).await.into_iter().flatten().collect()
     }
 
-    /// The nodes of the same service, including this one.
+    /// Returns the nodes of the same service as `node`, including `node`.
     pub(crate) fn peers_of(&self, node: Node) -> Vec<Node> {
         let stack = declared_stack();
         match stack.as_ref().and_then(|stack| stack.service_of(node)) {
@@ -108,14 +114,15 @@ impl NemesisCore {
         }
     }
 
-    /// Whether a node runs and no fault on processes has claimed it.
+    /// Returns whether a node runs and no fault on processes has claimed it.
     pub(crate) fn is_healthy(&self, node: Node) -> bool {
         let state = self.lock();
         let untouched = !state.claims.contains_key(&node) && !state.killed.contains(&node);
         untouched && self.is_running(node)
     }
 
-    /// Whether a node runs now, even if it is about to crash at a chosen place.
+    /// Like `is_healthy`, but also accepts a running node that has been asked to crash at a chosen
+    /// place.
     pub(crate) fn is_up(&self, node: Node) -> bool {
         let claim = self.lock().claims.get(&node).map(|(_, fault)| *fault);
         match claim.is_some_and(|fault: FaultKind| fault.has_option(FaultOption::Crash)) {

@@ -1,7 +1,7 @@
 //! Keeps the promise of `depends-on` while faults come and go: a node starts when the services that
 //! it needs are ready, and no fault takes them away while it starts.
 //!
-//! A schedule leaves time for that, but nobody knows in advance how long a restart takes.
+//! A schedule leaves time for this, but the duration of a restart is not known in advance.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use crate::vocabulary::{FaultKind, Node};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A node is starting until this is dropped.
+/// A guard that marks a node as starting, until it is dropped.
 pub(crate) struct StartGuard<'a> {
     core: &'a NemesisCore,
     node: Node,
@@ -27,7 +27,8 @@ impl Drop for StartGuard<'_> {
 }
 
 impl NemesisCore {
-    /// Waits until a node may start, for at most the time of a restart.
+    /// Marks a node as starting, and waits until its dependencies are ready, for at most the time
+    /// limit of a restart.
     pub(crate) async fn prepare_start(&self, node: Node) -> StartGuard<'_> {
         let fault = self.lock().claims.get(&node).map(|(id, _)| *id);
         self.lock().starting.insert((node, fault));
@@ -39,7 +40,8 @@ impl NemesisCore {
         }
     }
 
-    /// Waits until a fault on these nodes can disturb no start. Returns whether it had to wait.
+    /// Waits until a fault on `nodes` cannot disturb the start of any node. Returns whether there
+    /// was any wait.
     pub(crate) async fn await_starts(&self, kind: FaultKind, nodes: &[Node]) -> bool {
         let began = Instant::now();
         if starts_nodes_itself(kind) {
@@ -64,6 +66,7 @@ impl NemesisCore {
         within(self.limits.ready, waiting).await;
     }
 
+    /// Returns whether no more than `spare` nodes of the dependency fail their readiness check.
     async fn is_ready_enough(&self, dependency: &Dependency) -> bool {
         let ask = |node: &Node| within(self.limits.leader, self.cluster.ready(*node));
         let answers = join_all(dependency.nodes.iter().map(ask)).await;
@@ -71,6 +74,8 @@ impl NemesisCore {
         missing.count() <= dependency.spare
     }
 
+    /// Returns whether any of `nodes` is a dependency of a node that is starting, or that a fault
+    /// may start at any time.
     fn are_needed_by_a_start(&self, nodes: &[Node]) -> bool {
         let state = self.lock();
         let claims = state.claims.iter();
@@ -83,7 +88,7 @@ impl NemesisCore {
     }
 }
 
-/// Whether a fault starts its nodes at moments of its own, and not only in its heal.
+/// Returns whether a fault starts its nodes while it lasts, and not only in its heal.
 fn starts_nodes_itself(kind: FaultKind) -> bool {
     matches!(
         kind,

@@ -37,17 +37,19 @@ pub(crate) use processes::{EndNodes, RestartInfo};
 
 pub(crate) type NodeDisks = Vec<(Node, Arc<FaultyDisk>)>;
 
-/// Whether the heal of a fault was verified, or why the fault was skipped before it began.
+/// The result of a fault. `Ok` says whether the heal was verified; `Err` says why the fault was
+/// skipped before it began.
 pub(crate) type HealResult = Result<bool, String>;
 
-/// A fault that is being carried out.
+/// A fault in progress, with its plan and the report that it builds up.
 pub(crate) struct Injection<'a> {
     pub core: &'a NemesisCore,
     pub plan: FaultPlan,
     pub report: FaultReport,
     pub timing: FaultTiming,
+    /// The time at which the heal is due. Set when the fault begins.
     pub heal_at: Instant,
-    /// The moment that it has waited for, in words.
+    /// A description of the trigger point that the fault has waited for, if any.
     pub moment: Option<String>,
     /// Reads of the last acknowledged writes, which continue after the heal.
     pub reads: Vec<tokio::task::JoinHandle<()>>,
@@ -71,7 +73,8 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// A fault that will not be installed: it is invalid, or its heal failed and is repeated.
+    /// Creates an injection for a fault that will not be installed: the fault is invalid, or its
+    /// heal failed and is repeated.
     pub fn from_report(core: &'a NemesisCore, report: FaultReport) -> Self {
         let plan = FaultPlan {
             at: Duration::ZERO,
@@ -92,18 +95,18 @@ impl<'a> Injection<'a> {
         self.core.cluster.processes()
     }
 
-    /// Whether no other node may stand in for its target.
+    /// Returns whether the fault must hit exactly the named nodes, with no substitute.
     pub fn has_exact_target(&self) -> bool {
         self.core.lock().has_exact_targets && matches!(self.plan.targets, Targets::Nodes(_))
     }
 
-    /// Adds an observation for people.
+    /// Adds a clause to the human-readable evidence.
     pub fn say(&mut self, clause: impl AsRef<str>) {
         add_clause(&mut self.report.evidence.says, clause.as_ref());
     }
 
-    /// Adds an observation for programs. A fault that hits nodes one after the other adds to its
-    /// lists.
+    /// Adds a fact to the machine-readable evidence. Maps and lists are extended, not replaced,
+    /// because a fault may hit nodes one after the other.
     pub fn fact(&mut self, name: &str, value: impl Into<Value>) {
         let facts = &mut self.report.evidence.facts;
         match (facts.get_mut(name), value.into()) {
@@ -113,19 +116,19 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// Says why something did not go as planned.
+    /// Records why something did not go as planned.
     pub fn because(&mut self, reason: impl AsRef<str>) {
         add_clause(self.report.reason.get_or_insert_default(), reason.as_ref());
     }
 
-    /// The fault may be in place only in part.
+    /// Marks the outcome as indeterminate, because the fault may be only partly in place.
     pub fn mark_unsure(&mut self, reason: impl AsRef<str>) {
         self.report.outcome = Outcome::Indeterminate;
         self.because(reason);
     }
 
-    /// Begins on those of `nodes` that run and are under no other fault. Without any, the fault is
-    /// skipped.
+    /// Claims the `nodes` that run and are under no other fault, and begins the fault on them.
+    /// Fails if there are none, so that the fault is skipped.
     pub fn claim(&mut self, nodes: &[Node]) -> Result<Vec<Node>, &'static str> {
         let claimed = self.claim_running(nodes);
         if claimed.is_empty() {
@@ -135,7 +138,8 @@ impl<'a> Injection<'a> {
         Ok(claimed)
     }
 
-    /// The same for nodes whose syncs and writes the harness intercepts.
+    /// Like `claim`, for nodes whose syncs and writes the harness intercepts. Also returns their
+    /// disks.
     pub fn claim_disks(&mut self, nodes: &[Node]) -> Result<(Vec<Node>, NodeDisks), &'static str> {
         let disk = |node: &Node| Some((*node, self.processes().disk(*node)?));
         let disks: Option<NodeDisks> = nodes.iter().map(disk).collect();
@@ -145,6 +149,7 @@ impl<'a> Injection<'a> {
         Ok((claimed, disks))
     }
 
+    /// Reports the fault as skipped, and releases its nodes.
     pub fn skip(&mut self, reason: impl AsRef<str>) {
         self.report.outcome = Outcome::Skipped;
         self.because(reason);
@@ -153,12 +158,13 @@ impl<'a> Injection<'a> {
         self.core.announce(&self.report, Edge::End);
     }
 
-    /// Announces that the fault is about to be installed on these nodes. Its time counts from now.
+    /// Announces that the fault is about to be installed on `nodes`. The fault's time counts from
+    /// now.
     pub fn begin(&mut self, nodes: &[Node]) {
         self.begin_on(nodes.iter().copied().map(node_name).collect());
     }
 
-    /// The same for targets with these names, which need not be nodes.
+    /// Like `begin`, for targets given by name, which need not be nodes.
     pub fn begin_on(&mut self, targets: Vec<String>) {
         self.report.targets = targets;
         self.report.times.began_ns = self.core.now_ns();
@@ -180,7 +186,8 @@ impl<'a> Injection<'a> {
         self.begin_heal();
     }
 
-    /// Restarts the nodes that it has ended when its time is over. Returns whether all are ready.
+    /// Waits until the fault's time is over, and restarts the nodes that it has ended. Returns
+    /// whether all are ready.
     pub async fn restart_later(&mut self, nodes: &[Node]) -> bool {
         self.await_heal().await;
         self.restart(nodes).await
@@ -192,7 +199,8 @@ impl<'a> Injection<'a> {
         self.note_absence(Duration::from_nanos(now_ns - self.report.times.began_ns));
     }
 
-    /// Lets a fault at a moment of a node's return say how long the node was away.
+    /// Records how long this fault kept its single target away. A later fault that is triggered
+    /// during the node's return can then report that time.
     fn note_absence(&self, lasted: Duration) {
         let is_aimed = self.plan.after.is_some_and(TriggerEvent::is_moment);
         if let [name] = &self.report.targets[..]
@@ -209,7 +217,7 @@ impl<'a> Injection<'a> {
         }
     }
 
-    /// Looks until something has happened or the fault's time is over.
+    /// Polls until `happened` returns true, the fault's time is over, or the nemesis stops.
     pub async fn poll_until(&self, every: Duration, mut happened: impl FnMut() -> bool) {
         while !happened() && Instant::now() < self.heal_at {
             let next = self.heal_at.min(Instant::now() + every);
@@ -243,7 +251,7 @@ impl<'a> Injection<'a> {
         self.report.times.healed_ns = healed.then(|| self.core.now_ns());
     }
 
-    /// A seed for what the fault draws while it is carried out.
+    /// Returns a seed for the random choices that the fault makes while it runs.
     pub fn seed(&self) -> u64 {
         self.core.lock().seed ^ self.plan.at.as_nanos() as u64
     }

@@ -15,9 +15,10 @@ use crate::vocabulary::{FaultKind, Node, node_name};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
+/// The time that a node gets to shut down before it is killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// How long after the last error a node may still end because of it.
+/// The time after the last error in which a node may still exit because of that error.
 const ENDS_WITHIN: Duration = Duration::from_millis(500);
 
 pub(crate) struct RestartInfo {
@@ -25,15 +26,17 @@ pub(crate) struct RestartInfo {
     pub ready_after: Duration,
 }
 
+/// The process id and a description of a signal's effect, or the reason why the signal failed.
 type SignalResult = Result<(u32, String), String>;
 
-/// Ends nodes, and returns those that died.
+/// A function that ends nodes, and returns the nodes that died.
 pub(crate) type EndNodes =
     for<'a> fn(&'a mut Injection<'_>, &'a [Node]) -> BoxFuture<'a, Vec<Node>>;
 
 impl Injection<'_> {
     /// Claims nodes, ends them, and restarts them when the fault's time is over. A rolling fault
-    /// takes one after the other, and restarts each at once. Before a quiet end, clients pause.
+    /// takes one node after the other, and restarts each at once. With `is_quiet`, clients pause
+    /// before the nodes are ended.
     pub async fn end_and_restart(
         &mut self,
         nodes: &[Node],
@@ -49,6 +52,7 @@ impl Injection<'_> {
 
         let mut healed = true;
         for nodes in nodes.chunks(together) {
+            // Stop rolling if the nemesis is stopping or the previous node has not come back.
             if is_rolling && (self.core.is_stopping() || !healed) {
                 let name = node_name(nodes[0]);
                 self.because(format!("{name} and the nodes after it were not hit"));
@@ -67,7 +71,7 @@ impl Injection<'_> {
                 let names = hit.iter().map(|node| Value::Text(node_name(*node)));
                 self.fact(AFTER_ACKNOWLEDGED, Value::List(names.collect()));
             }
-            // Dropping the rest lets clients go on.
+            // Dropping the rest of the quiet period lets the clients resume.
             let read_back = quiet.map(|quiet| quiet.read_back);
             if !self.report.effective {
                 self.took_effect(!hit.is_empty());
@@ -81,13 +85,14 @@ impl Injection<'_> {
             healed = self.restart(nodes).await;
             self.reads.extend(read_back.map(tokio::spawn));
 
-            // Other faults need not wait for the rest.
+            // Release these nodes now, so that other faults need not wait for the rest of a rolling
+            // fault.
             self.core.lock().release(self.report.id, nodes);
         }
         Ok(healed)
     }
 
-    /// Lets the end of these nodes fall into their maintenance, now and then.
+    /// Sometimes starts maintenance on `nodes`, so that they are ended in the middle of it.
     pub async fn begin_maintenance(&mut self, nodes: &[Node]) {
         // A fault that has waited for an event must follow it at once.
         if self.plan.after.is_some() {
@@ -111,19 +116,21 @@ impl Injection<'_> {
         taken
     }
 
-    /// Claims one node, or says why this fault cannot have it.
+    /// Claims one node, or returns why this fault cannot have it.
     fn claim_if_running(&self, node: Node) -> Result<(), String> {
         let name = node_name(node);
         let claim = (self.report.id, self.report.fault);
         let mut state = self.core.lock();
 
-        // The disk error may have ended the node, and its cache can still be lost.
+        // A power loss takes over a node with a failing disk. The disk error may have ended the
+        // node, but its cached writes can still be lost.
         if self.report.fault == FaultKind::PowerLoss && state.failing_disks.remove(&node) {
             state.claims.insert(node, claim);
             return Ok(());
         }
 
-        // A fault at a moment has claimed its nodes there.
+        // A fault with a trigger point has already claimed its nodes there, so ignore its own
+        // claim.
         let of_other = state.claims.get(&node).filter(|other| **other != claim);
         match (of_other, self.processes().state(node)) {
             (Some((id, fault)), _) => Err(format!("{name} is under fault {id} ({fault})")),
@@ -139,7 +146,8 @@ impl Injection<'_> {
         }
     }
 
-    /// A call that the fault has waited for must not complete before the signal arrives.
+    /// Keeps intercepted calls on hold. A call that the fault has waited for must not complete
+    /// before the signal arrives.
     fn extend_holds(&self, nodes: &[Node]) {
         let disks = nodes.iter().filter_map(|node| self.processes().disk(*node));
         disks.for_each(|disk| disk.expect_signal());
@@ -172,6 +180,7 @@ impl Injection<'_> {
         self.fact("terminated_within_ms", took_ms as i64);
         for node in nodes {
             let state = processes.state(*node);
+            // Explain each shutdown that ended in SIGKILL.
             if matches!(state, ProcessState::Exited { exit, .. } if exit.by_kill()) {
                 let (name, limit) = (node_name(*node), SHUTDOWN_GRACE.as_secs());
                 self.because(if took_ms < SHUTDOWN_GRACE.as_millis() {
@@ -201,8 +210,7 @@ impl Injection<'_> {
         self.report_signals(fact, nodes.iter().copied().zip(results).collect())
     }
 
-    /// Reports what a signal did to each node, and returns the nodes that it hit. A result has the
-    /// process id, and the effect in words.
+    /// Reports the effect of a signal on each node, and returns the nodes that it hit.
     fn report_signals(&mut self, fact: &str, results: Vec<(Node, SignalResult)>) -> Vec<Node> {
         let mut pids = BTreeMap::new();
         for (node, result) in results {
@@ -223,6 +231,7 @@ impl Injection<'_> {
         hit
     }
 
+    /// Returns the process id for a report, or the latest command if commands control the node.
     fn pid_or_command(&self, node: Node, pid: u32) -> Value {
         let command = self.processes().commanded(node);
         command.map_or(Value::Int(pid.into()), Value::Text)
@@ -235,6 +244,7 @@ impl Injection<'_> {
         self.report_restarts(tried.collect())
     }
 
+    /// Reports the result of each restart, and returns whether all of them succeeded.
     pub fn report_restarts(&mut self, tried: Vec<(Node, Result<RestartInfo, String>)>) -> bool {
         let nodes = tried.len();
         let mut pids = BTreeMap::new();
@@ -260,7 +270,7 @@ impl Injection<'_> {
         all
     }
 
-    /// Stops nodes, and returns those that stand still.
+    /// Pauses nodes, and returns the nodes that have stopped.
     pub async fn pause(&mut self, nodes: &[Node]) -> Vec<Node> {
         self.extend_holds(nodes);
         let processes = self.processes();
@@ -299,7 +309,7 @@ impl Injection<'_> {
         resumed == nodes.len()
     }
 
-    /// Allows nodes to end because of the fault. If one ended just before, it is restarted too.
+    /// Allows nodes to exit because of the fault. A node that exited just before is restarted too.
     pub fn may_end(&self, nodes: &[Node]) {
         for node in nodes {
             let _ = self.processes().may_end(*node);
@@ -307,10 +317,12 @@ impl Injection<'_> {
         }
     }
 
-    /// Restarts nodes that ended because of the fault. Some first live on without answering.
+    /// Restarts the nodes that exited because of the fault, and returns whether that succeeded.
+    /// Some nodes stay alive for a while without responding before they exit.
     pub async fn restart_ended(&mut self, nodes: &[Node]) -> bool {
         let processes = self.processes();
         let (core, id) = (self.core, self.report.id);
+        // Give each node time to exit, and then wait for a response.
         let goes_on = nodes.iter().map(|node| async move {
             let ended = within(ENDS_WITHIN, processes.ended(*node)).await;
             let limit = core.limits.ready;
@@ -327,7 +339,8 @@ impl Injection<'_> {
                 core.cluster.note_survivor(*node);
             }
 
-            // From now on, an exit is unexpected again.
+            // From now on, an exit is unexpected again. This call fails if the node has already
+            // exited.
             if processes.expect_exit(*node, None).is_ok() {
                 core.lock().killed.remove(node);
                 // The fault is over, even if the node does not recover from it.
@@ -347,6 +360,7 @@ impl Injection<'_> {
 }
 
 impl NemesisCore {
+    /// Restarts a node once its dependencies are ready, and waits until the node is ready too.
     pub(crate) async fn restart_node(&self, node: Node) -> Result<RestartInfo, String> {
         if self.lock().keeps_nodes_down {
             return Err("it stays down, because its round was given up".to_owned());
@@ -365,6 +379,7 @@ impl NemesisCore {
             let fault = starting.fault;
             fault.is_some_and(|id| self.lock().is_interrupted(id, node))
         };
+        // Another fault may hit the node while it starts. Keep waiting until that fault is over.
         while let Err(why) = self.await_ready_unless(node, is_interrupted).await {
             if !is_interrupted() {
                 return Err(why);
@@ -383,7 +398,8 @@ impl NemesisCore {
         self.await_ready_unless(node, || false).await
     }
 
-    /// The time in which the node is excused does not count.
+    /// Waits until a restarted node is ready. Time during which `is_excused` returns true does not
+    /// count.
     async fn await_ready_unless(
         &self,
         node: Node,
@@ -396,7 +412,7 @@ impl NemesisCore {
         ready.map_err(|why| format!("{why} after its restart"))
     }
 
-    /// Waits until a node answers. Time during other faults does not count.
+    /// Waits until a node responds. Time during other faults does not count.
     pub(crate) async fn answers_again(
         &self,
         id: u64,
@@ -408,7 +424,7 @@ impl NemesisCore {
         self.poll_node(node, limit, ask, is_excused).await
     }
 
-    /// Like [`NemesisCore::answers_again`], until the node passes its readiness check.
+    /// Like [`NemesisCore::answers_again`], but waits until the node passes its readiness check.
     pub(crate) async fn await_reachable(&self, id: u64, node: Node) -> Result<(), String> {
         let ask = || self.cluster.ready(node);
         let is_excused = || self.has_other_faults(id);
@@ -416,16 +432,17 @@ impl NemesisCore {
             .await
     }
 
-    /// Whether the fault `id`, which waits for its nodes, must also wait for another fault. Those
-    /// that only wait for their nodes do not count: two of them would wait for each other.
+    /// Marks the fault `id` as waiting for its nodes, and returns whether another fault is still
+    /// active. Faults that only wait for their nodes do not count, because two of them would wait
+    /// for each other.
     pub(crate) fn has_other_faults(&self, id: u64) -> bool {
         let mut state = self.lock();
         state.answering.insert(id);
         !state.open.is_subset(&state.answering)
     }
 
-    /// Asks a node until it agrees or ends, for at most `limit`, not counting the time in which it
-    /// is excused.
+    /// Polls a node until `ask` succeeds or the node exits, for at most `limit`. The limit starts
+    /// again whenever `is_excused` returns true.
     async fn poll_node<'a>(
         &self,
         node: Node,
@@ -437,6 +454,7 @@ impl NemesisCore {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let why = match self.cluster.processes().state(node) {
+                // This node will be restarted, so keep polling.
                 ProcessState::Exited { exit, .. } if self.cluster.is_kept_alive(node) => {
                     exit.to_string()
                 }
@@ -457,6 +475,8 @@ impl NemesisCore {
         }
     }
 
+    /// Runs an action on a process within the time limit for such actions, and turns its error into
+    /// text.
     pub(crate) async fn timed<T>(
         &self,
         action: impl Future<Output = Result<T, ProcessError>>,

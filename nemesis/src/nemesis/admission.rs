@@ -1,7 +1,9 @@
-//! Keeps a fault back while the contract has no room for it.
+//! Holds a fault back while the contract has no room for it. The *contract* says which faults the
+//! system claims to survive at the same time.
 //!
-//! A schedule knows when a node restarts, but not when it will be ready. Until then the node is down: one that
-//! recovers its state from the others has not promised to survive the loss of a second node.
+//! A schedule knows when a node restarts, but not when it will be ready. Until then the node counts
+//! as down: a system whose nodes recover their state from the others has not promised to survive
+//! the loss of a second node.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -17,20 +19,20 @@ pub(super) type ContractRule = Arc<dyn Fn(&[ScheduledFault]) -> bool + Send + Sy
 pub(super) struct AdmittedFault {
     fault: ScheduledFault,
     is_over: bool,
-    /// The nodes that took too long for its heal. It counts until they answer.
+    /// The nodes that did not come back in time for the heal. The fault counts until they respond.
     left_down: Vec<Node>,
 }
 
 impl Nemesis {
-    /// Lets a fault begin only if `allows` accepts it together with those that are not over. It waits for
-    /// that as it waits for its targets, and is skipped otherwise.
+    /// Lets a fault begin only if `allows` accepts it together with the faults that are not over.
+    /// The fault waits for that as it waits for its targets, and is skipped otherwise.
     pub fn set_contract(&self, allows: impl Fn(&[ScheduledFault]) -> bool + Send + Sync + 'static) {
         self.core.lock().contract = Some(Arc::new(allows));
     }
 }
 
 impl NemesisCore {
-    /// Waits until there is room for a fault, which has found these nodes.
+    /// Waits until the contract has room for a fault on `nodes`. Fails at `last_call`.
     pub(super) async fn admit(
         &self,
         id: u64,
@@ -38,6 +40,7 @@ impl NemesisCore {
         nodes: &[Node],
         last_call: Instant,
     ) -> Result<(), String> {
+        // The role is resolved, so the contract can count the actual node.
         if matches!(fault.targets, Targets::Role(_) | Targets::LeaderOf(_)) {
             fault.targets = Targets::Nodes(nodes.to_vec());
         }
@@ -56,7 +59,8 @@ impl NemesisCore {
         }
     }
 
-    /// Nothing else asks a node again once its heal has given up.
+    /// Checks whether the nodes that a heal has given up on respond again. Nothing else polls these
+    /// nodes.
     async fn ask_late_nodes(&self) {
         let late = self.lock().late_nodes();
         for node in late {
@@ -69,7 +73,7 @@ impl NemesisCore {
 }
 
 impl NemesisState {
-    /// The error names the oldest fault that is not over.
+    /// Admits a fault if the contract allows it. The error names the oldest fault that is not over.
     fn try_admit(&mut self, id: u64, fault: &ScheduledFault) -> Result<(), String> {
         let Some(allows) = self.contract.clone() else {
             return Ok(());
@@ -79,6 +83,7 @@ impl NemesisState {
             .retain(|_, it| !it.is_over || !it.left_down.is_empty());
         let mut together = Vec::from_iter(self.admitted.values().map(|it| it.fault.clone()));
         together.push(fault.clone());
+        // A fault that overlaps no other is always admitted.
         if let [oldest, _, ..] = &together[..]
             && !allows(&together)
         {
@@ -100,7 +105,7 @@ impl NemesisState {
         }
     }
 
-    /// The heal of the fault `id` has given up on this node.
+    /// Records that the heal of the fault `id` has given up on this node.
     pub(crate) fn note_left_down(&mut self, id: u64, node: Node) {
         if let Some(admitted) = self.admitted.get_mut(&id) {
             admitted.left_down.push(node);

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// While it is closed, faults that are in place are healed, and those that are due are skipped.
-/// Clones share the same gate, and do not keep the cluster alive.
+/// A switch that suspends all faults. While it is closed, faults that are in place are healed, and
+/// faults that are due are skipped. Clones share the same gate, and do not keep the cluster alive.
 #[derive(Clone, Debug, Default)]
 pub struct FaultGate(Arc<GateState>);
 
@@ -20,18 +20,18 @@ struct GateState {
 pub(super) type GatePass = watch::Receiver<()>;
 
 impl FaultGate {
-    /// Begins to heal all faults, and lets no new one begin.
+    /// Begins to heal all faults, and lets no new fault begin.
     pub fn close(&self) {
         self.0.is_closed.send_replace(true);
     }
 
-    /// Lets faults begin again. One that has not noticed the closed gate yet stays in place, so wait
-    /// for [`FaultGate::is_idle`] first.
+    /// Lets faults begin again. A fault that has not noticed the closed gate yet stays in place, so
+    /// wait for [`FaultGate::is_idle`] first.
     pub fn open(&self) {
         self.0.is_closed.send_replace(false);
     }
 
-    /// Whether every fault that was due is over.
+    /// Returns whether every fault that was due is over.
     pub fn is_idle(&self) -> bool {
         self.0.active.is_closed()
     }
@@ -40,9 +40,9 @@ impl FaultGate {
         *self.0.is_closed.borrow()
     }
 
-    /// `None` if the gate is closed.
+    /// Registers a fault as active. Returns `None` if the gate is closed.
     pub(super) fn enter(&self) -> Option<GatePass> {
-        // In this order, no fault can slip between `close` and `is_idle`.
+        // Subscribe before the check, so that no fault can slip between `close` and `is_idle`.
         let pass = self.0.active.subscribe();
         if self.is_closed() { None } else { Some(pass) }
     }

@@ -1,7 +1,7 @@
 //! Faults that stay in place until their caller releases them, however long that takes.
 //!
-//! Such a fault is carried out like any other, with a time that never ends. Every wait of its task
-//! also watches the release, so no kind of fault needs to know about it.
+//! Such a fault runs like any other, with a length that never ends. Every wait of its task also
+//! watches for the release, so no kind of fault needs to know about it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,11 +14,11 @@ use crate::schedule::ScheduledFault;
 use crate::vocabulary::FaultKind;
 
 tokio::task_local! {
-    /// The fault that this task carries out.
+    /// The fault that this task runs.
     static CURRENT: HeldFault;
 }
 
-/// A fault that was begun. Clones share the same fault.
+/// A handle to a fault that has been started. Clones share the same fault.
 #[derive(Clone, Debug)]
 pub struct HeldFault(Arc<HoldState>);
 
@@ -41,7 +41,7 @@ enum Stage {
 struct OverGuard(HeldFault);
 
 impl Nemesis {
-    /// Carries out a fault in a task of its own. Its `at` counts from `origin`.
+    /// Runs a fault in a task of its own. The fault's `at` counts from `origin`.
     pub(super) fn spawn_fault(
         &self,
         id: u64,
@@ -49,6 +49,7 @@ impl Nemesis {
         origin: Instant,
         latest: LatestStart,
     ) -> HeldFault {
+        // A fault that goes node by node gets the time limit once for each node.
         let is_node_by_node = fault.targets.is_rolling() || fault.fault == FaultKind::Upgrade;
         let steps = if is_node_by_node {
             self.core.cluster.nodes().len() as u32
@@ -78,11 +79,12 @@ impl HeldFault {
     /// timer.
     pub const ENDLESS: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
-    /// How long such a fault waits for a node with its role. An election takes less.
+    /// The time that a held fault waits for a node with its role. An election takes less.
     pub const TARGET_TIMEOUT: Duration = Duration::from_secs(10);
 
-    /// Waits until the fault is in place, or over: it was skipped, or it ends by itself, as a transfer
-    /// of leadership does. One that takes too long to install is released.
+    /// Waits until the fault is in place or over. It is over if it was skipped, or if it ends by
+    /// itself, as a transfer of leadership does. A fault that takes too long to install is
+    /// released.
     pub async fn await_in_place(&self) {
         if !self.is_in_place_in_time().await {
             self.release();
@@ -90,8 +92,9 @@ impl HeldFault {
         }
     }
 
-    /// The same wait for a caller that holds other faults, whose heal this one may need to come to its
-    /// end. Returns false if it takes too long to install.
+    /// Like `await_in_place`, but only returns false if the fault takes too long to install. This
+    /// is for a caller that holds other faults, because this fault may not be able to end until
+    /// they are healed.
     pub async fn is_in_place_in_time(&self) -> bool {
         let in_place = self.await_stage(Stage::InPlace);
         within(self.0.install_limit, in_place).await.is_some()
@@ -107,7 +110,7 @@ impl HeldFault {
         self.await_stage(Stage::Over).await;
     }
 
-    /// Whether [`HeldFault::await_end`] would return at once.
+    /// Returns whether [`HeldFault::await_end`] would return at once.
     pub fn is_over(&self) -> bool {
         *self.0.stage.borrow() == Stage::Over
     }
@@ -143,7 +146,7 @@ pub(super) fn is_released() -> bool {
     current().is_some_and(|held| *held.0.is_released.borrow())
 }
 
-/// The fault of this task has its targets, and is about to be installed.
+/// Records that the fault of this task has its targets, and is about to be installed.
 pub(crate) fn note_begin() {
     if let Some(held) = current() {
         held.advance(Stage::AwaitingTargets, Stage::Installing);

@@ -1,6 +1,5 @@
-//! Carries out a schedule: installs each fault when it is due, collects evidence that it took
-//! effect, heals it when its time is over, verifies the heal, and records all of this in the
-//! history.
+//! Runs a schedule: installs each fault when it is due, collects evidence that it took effect,
+//! heals it when its time is over, verifies the heal, and records all of this in the history.
 //!
 //! | module | holds |
 //! |---|---|
@@ -14,7 +13,7 @@
 //! | `trigger` | waits for the event of a fault |
 //!
 //! Every fault is a separate task, so a slow heal does not delay other faults. A fault on processes
-//! claims its nodes, so another one cannot kill a leader while it is paused. Every wait has a
+//! claims its nodes, so another fault cannot kill a leader while it is paused. Every wait has a
 //! limit, and the report shows what was not observed in time.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,45 +49,47 @@ pub use self::gate::FaultGate;
 pub use self::held::HeldFault;
 pub(crate) use self::moment::Absence;
 
+/// The latest times at which a fault that has to wait may still begin.
 #[derive(Clone, Copy)]
 struct LatestStart {
     usual: Instant,
-    /// The same if no other fault of its kind has taken effect.
+    /// The later limit that applies if no other fault of the same kind has taken effect.
     if_only: Instant,
 }
 
-/// The time between two looks whether a node is free for another fault.
+/// The time between two checks of whether a node is free for another fault.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// A fault that begins this much after its time is reported as late. Timers and the search for a
-/// leader take less, even on a busy machine.
+/// The delay from which a fault is reported as late. Timers and the search for a leader take less,
+/// even on a busy host.
 const LATE_MIN: Duration = Duration::from_millis(250);
 
-/// In this time, hurried clients fill the queue behind a call that is held. A pause then meets many
+/// The time for hurried clients to fill the queue behind a held call. A pause then hits many
 /// requests that are half done.
 const QUEUE_UP_TIME: Duration = Duration::from_millis(40);
 
 /// The reason for a fault that a closed [`FaultGate`] keeps from beginning.
 const SKIPPED_AT_GATE: &str = "it was due in a quiet period that a command had asked for";
 
-/// Time limits. After them, the report shows that something did not happen.
+/// The time limits of a nemesis. When a limit passes, the report shows that something did not
+/// happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// One request for the status of the nodes, which shows their roles.
+    /// The limit for one request for the status of the nodes, which shows their roles.
     pub leader: Duration,
-    /// The effect of a signal on one process, or the start of a process.
+    /// The limit for the effect of a signal on one process, or for the start of a process.
     pub process: Duration,
-    /// The time until a restarted node is ready.
+    /// The limit for a restarted node to become ready.
     pub ready: Duration,
-    /// One probe through a link.
+    /// The limit for one probe through a link.
     pub probe: Duration,
-    /// The delivery of everything that a link has held.
+    /// The limit for the delivery of all data that a link has held.
     pub settle: Duration,
-    /// One request to the cluster, such as a change of its members.
+    /// The limit for one request to the cluster, such as a change of its members.
     pub administration: Duration,
-    /// The time until a removed node is a voter again.
+    /// The limit for a removed node to become a voter again.
     pub rejoin: Duration,
-    /// The heal of all faults at the end.
+    /// The limit for the heal of all faults at the end.
     pub all: Duration,
 }
 
@@ -113,7 +114,7 @@ pub struct Nemesis {
     core: Arc<NemesisCore>,
 }
 
-/// What the faults of a run share.
+/// The cluster, limits and state that all faults of a run share.
 pub(crate) struct NemesisCore {
     pub cluster: Arc<dyn Cluster>,
     origin: Instant,
@@ -122,38 +123,45 @@ pub(crate) struct NemesisCore {
     state: Mutex<NemesisState>,
     stop: watch::Sender<bool>,
     gate: FaultGate,
-    /// The faults that cut each link.
+    /// The links that each active partition cuts.
     pub cuts: watch::Sender<injection::CutClaims>,
-    /// The task of each fault holds a receiver until it ends, even if it panics.
+    /// Counts the running tasks. The task of each fault holds a receiver until it ends, even if it
+    /// panics.
     running: watch::Sender<()>,
 }
 
+/// The mutable state of a nemesis. Faults are identified by their ids.
 #[derive(Default)]
 pub(crate) struct NemesisState {
     pub seed: u64,
     reports: BTreeMap<u64, FaultReport>,
+    /// The faults that have begun and not ended.
     pub open: BTreeSet<u64>,
-    /// Faults that are healed except for nodes that had to answer again.
+    /// The faults that are healed, and only wait for their nodes to respond again.
     pub answering: BTreeSet<u64>,
-    /// The faults that are due and for which the load may last longer.
+    /// The faults that are due, and for which the workload may be extended.
     pub requested: BTreeMap<u64, FaultKind>,
     /// The fault on processes that has claimed each node.
     pub claims: BTreeMap<Node, (u64, FaultKind)>,
-    /// The claims that wait behind that one, because a fault took the node while it was starting.
+    /// For each node, the earlier claims that wait behind the current claim, because a fault took
+    /// the node while it was starting.
     interrupted: BTreeMap<Node, Vec<(u64, FaultKind)>>,
-    /// The faults that have claimed their nodes at a moment.
+    /// The faults that have claimed their nodes at a trigger point.
     aimed: BTreeSet<u64>,
-    /// The last time that each node was away.
+    /// The latest absence of each node.
     pub absences: BTreeMap<Node, Absence>,
     /// The claimed nodes whose calls on files are failing. A power loss may take them over.
     pub failing_disks: BTreeSet<Node>,
+    /// The file call that each fault holds back at its trigger point.
     held: BTreeMap<u64, HeldCall>,
     /// Nodes whose clocks a fault has changed.
     pub skewed: BTreeSet<Node>,
     /// For a node without files, the node whose files are damaged instead.
     pub substitutes: BTreeMap<Node, Node>,
+    /// The nodes that a fault has ended or may end, and that are not ready again yet.
     pub killed: BTreeSet<Node>,
-    /// The nodes that a heal is restarting, until they are ready, each with the fault that has it.
+    /// The nodes that a heal is restarting and that are not ready yet, each with the fault that has
+    /// claimed it.
     pub starting: BTreeSet<(Node, Option<u64>)>,
     /// Nodes that the cluster was ever asked to remove. A request may take effect late.
     pub removed: BTreeSet<Node>,
@@ -207,7 +215,7 @@ impl Nemesis {
         }
     }
 
-    /// The gate that suspends the faults of this nemesis.
+    /// Returns the gate that suspends the faults of this nemesis.
     pub fn gate(&self) -> FaultGate {
         self.core.gate.clone()
     }
@@ -217,6 +225,8 @@ impl Nemesis {
         Box::pin(self.core.running.closed())
     }
 
+    /// Returns the task of one fault, which waits until the fault is due, injects it and reports
+    /// its end.
     fn fault_task(
         &self,
         id: u64,
@@ -229,6 +239,7 @@ impl Nemesis {
             let is_due = tokio::select! {
                 biased;
                 is_due = core.until_or_stop(begin + fault.at) => is_due,
+                // A release cancels the fault only before it is due.
                 () = held::await_release(), if begin + fault.at > Instant::now() => false,
             };
             let pass = core.gate.enter();
@@ -275,15 +286,15 @@ impl Nemesis {
         })
     }
 
-    /// Whether a request to the cluster is open for a kind of fault that has not taken effect yet,
-    /// or an upgrade has steps left.
+    /// Returns whether a fault is pending for which the workload should go on. That is a request of
+    /// a kind that has not taken effect yet, or an upgrade with steps left.
     pub fn awaits_effect(&self) -> bool {
         let state = self.core.lock();
         let mut requested = state.requested.values();
         requested.any(|kind| *kind == FaultKind::Upgrade || !state.has_effect(*kind))
     }
 
-    /// The nodes that run again after a fault has ended them, but have not become ready.
+    /// Returns the nodes that run again after a fault has ended them, but have not become ready.
     pub fn unready_nodes(&self) -> Vec<Node> {
         let processes = self.core.cluster.processes();
         let mut nodes = Vec::from_iter(self.core.lock().killed.iter().copied());
@@ -291,39 +302,40 @@ impl Nemesis {
         nodes
     }
 
-    /// The reports of all faults so far, in the order of the schedule.
+    /// Returns the reports of all faults so far, in the order of the schedule.
     pub fn reports(&self) -> Vec<FaultReport> {
         self.core.lock().reports.values().cloned().collect()
     }
 
-    /// The report of the fault with this id, once it has begun.
+    /// Returns the report of the fault with this id, once the fault has begun.
     pub fn report(&self, id: u64) -> Option<FaultReport> {
         self.core.lock().reports.get(&id).cloned()
     }
 
-    /// Sets the seed for what faults draw while they are carried out. A schedule brings its own.
+    /// Sets the seed for the random choices that faults make while they run. A schedule brings its
+    /// own seed.
     pub fn set_seed(&self, seed: u64) {
         self.core.lock().seed = seed;
     }
 
-    /// Says whether a person has chosen the nodes and the order of the next faults. If so, no other node
-    /// stands in for a target, and an upgrade does not wait for the faults on other nodes.
+    /// Sets whether a person has chosen the nodes and the order of the next faults. If so, no other
+    /// node replaces a target, and an upgrade does not wait for the faults on other nodes.
     pub fn set_exact_targets(&self, are_exact: bool) {
         self.core.lock().has_exact_targets = are_exact;
     }
 
-    /// Lets no later heal restart a node, because its cluster is given up.
+    /// Stops later heals from restarting nodes, because the cluster has been given up.
     pub fn keep_nodes_down(&self) {
         self.core.lock().keeps_nodes_down = true;
     }
 
-    /// The links that the fault with this id cuts now.
+    /// Returns the links that the fault with this id cuts now.
     pub fn links_cut_by(&self, id: u64) -> Vec<Link> {
         let cuts = self.core.cuts.borrow();
         cuts.get(&id).into_iter().flatten().copied().collect()
     }
 
-    /// The faults that are in place now.
+    /// Returns the reports of the faults that are in place now.
     pub fn open(&self) -> Vec<FaultReport> {
         let state = self.core.lock();
         let open = state.open.iter().filter_map(|id| state.reports.get(id));
@@ -332,7 +344,8 @@ impl Nemesis {
 }
 
 impl NemesisCore {
-    /// Converts a fault for its injection. It can be invalid, if it was not read from a file.
+    /// Validates a fault, and creates its injection. The fault can be invalid if it was not read
+    /// from a file.
     fn prepare(&self, id: u64, written: ScheduledFault) -> (Injection<'_>, Result<Fault, String>) {
         match schedule::validate(written.clone(), self.cluster.nodes().len()) {
             Ok(checked) => {
@@ -362,8 +375,10 @@ impl NemesisCore {
         let mut due = begin + plan.at;
         let mut last_call = latest.usual;
 
+        // Wait for the trigger, if there is one. The fault's time then counts from the trigger.
         if let Some(event) = plan.after {
-            // A snapshot, for example, comes only after many writes.
+            // Speed the clients up, because some events, such as a snapshot, come only after many
+            // writes.
             let hurry = self.cluster.hurry_clients();
             self.await_event(it, event, last_call).await?;
             if hurry.is_some() && kind == FaultKind::Pause {
@@ -372,6 +387,7 @@ impl NemesisCore {
             due = Instant::now();
         }
 
+        // Resolve the targets to nodes.
         let nodes = match &plan.targets {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
@@ -394,16 +410,17 @@ impl NemesisCore {
             }
         };
 
-        // An upgrade waits by its own rules.
+        // Wait until no other fault has claimed the nodes. An upgrade waits by its own rules.
         let is_blocked = kind.claims_nodes()
             && kind != FaultKind::Upgrade
             && !self.are_free_by(&nodes, (id, kind), last_call).await;
         if is_blocked && !self.lock().has_effect(kind) {
-            // The load lasts longer for it.
+            // No fault of this kind has taken effect yet, so extend the workload and wait longer.
             self.lock().requested.insert(id, kind);
             last_call = last_call.max(latest.if_only);
             self.are_free_by(&nodes, (id, kind), last_call).await;
         }
+        // Time spent waiting for other nodes to start does not use up the fault's chance to begin.
         if self.await_starts(kind, &nodes).await {
             last_call = last_call.max(Instant::now());
         }
@@ -428,7 +445,8 @@ impl NemesisCore {
         injection::inject(it, fault, &nodes).await
     }
 
-    /// Ends a fault that has met the closed gate, and reports what the gate did to it.
+    /// Ends a fault that was affected by the closed gate, and reports whether it was skipped or
+    /// healed early.
     fn end_at_gate(&self, it: &mut Injection<'_>, healed: HealResult) {
         let planned_heal = it.heal_at.saturating_duration_since(self.origin);
         let heal_began = it.report.times.heal_began_ns.map(Duration::from_nanos);
@@ -441,8 +459,8 @@ impl NemesisCore {
         it.end_or_skip(healed.map_err(|_| SKIPPED_AT_GATE.to_owned()));
     }
 
-    /// Waits while another fault has these nodes: one that takes long to start delays its heal.
-    /// Returns whether they are free in time.
+    /// Waits while another fault has claimed these nodes, which happens if a slow restart delays
+    /// its heal. Returns whether the nodes are free by `last_call`.
     async fn are_free_by(
         &self,
         nodes: &[Node],
@@ -466,16 +484,18 @@ impl NemesisCore {
         true
     }
 
-    /// Keeps the present state of a report, and lets nodes go that waited for the fault.
+    /// Saves the current state of a report, and releases the call that was held back for the fault.
     pub(crate) fn save_report(&self, report: &FaultReport) {
         let mut state = self.lock();
         state.reports.insert(report.id, report.clone());
-        // Dropping it may wait for a task that is reading files.
+        // Drop the held call outside the lock, because that may wait for a task that is reading
+        // files.
         let held = state.held.remove(&report.id);
         drop(state);
         drop(held);
     }
 
+    /// Saves a report, and sends the notice of the fault's beginning or end to the history.
     pub(crate) fn announce(&self, report: &FaultReport, edge: Edge) {
         let mut state = self.lock();
         state.reports.insert(report.id, report.clone());
@@ -494,7 +514,8 @@ impl NemesisCore {
         (self.sink)(Notice::new(report, edge, self.now_ns()));
     }
 
-    /// The last resort: undoes whatever the heals of the faults have left.
+    /// Undoes everything that the faults' own heals have left, as a last resort. Returns a
+    /// description of each problem that remains.
     async fn sweep(&self) -> Vec<String> {
         self.cluster.network().heal_all();
         let nodes = self.cluster.nodes();
@@ -508,6 +529,8 @@ impl NemesisCore {
             hit.retain(|node| report.targets.contains(&node_name(*node)));
             let mut it = Injection::from_report(self, report);
             let healed = injection::heal_again(&mut it, &hit).await;
+            // A fault without a second heal counts as healed if none of its nodes is still in
+            // trouble.
             if healed.unwrap_or_else(|| !hit.iter().any(|node| trouble.contains_key(node))) {
                 it.because("healed only at the end, with everything else");
                 it.set_healed(true);
@@ -521,7 +544,7 @@ impl NemesisCore {
         left
     }
 
-    /// Faults that took effect and ended without a heal.
+    /// Returns the faults that were installed and ended without a verified heal.
     fn unhealed(&self) -> Vec<FaultReport> {
         let state = self.lock();
         let stuck = |report: &&FaultReport| {
@@ -530,13 +553,15 @@ impl NemesisCore {
         state.reports.values().filter(stuck).cloned().collect()
     }
 
-    /// Whether a fault of this kind is in place, or has ended without a heal.
+    /// Returns whether a fault of this kind is in place, or has ended without a heal.
     pub(crate) fn has_unhealed(&self, kind: FaultKind) -> bool {
         let state = self.lock();
         let mut reports = state.reports.values();
         reports.any(|it| it.fault == kind && it.outcome != Outcome::Skipped && !it.healed)
     }
 
+    /// Heals a node's disk and clock, and resumes or restarts the node. Returns the problem if that
+    /// fails.
     async fn sweep_node(&self, node: Node) -> Option<(Node, String)> {
         let processes = self.cluster.processes();
         let killed = self.lock().killed.contains(&node);
@@ -561,6 +586,8 @@ impl NemesisCore {
         join_all(links.iter().map(|link| network.probe(*link, limit))).await
     }
 
+    /// Returns whether this task's fault must heal now: the run is ending, the gate is closed, or
+    /// it was released.
     pub(crate) fn is_stopping(&self) -> bool {
         *self.stop.borrow() || self.gate.is_closed() || held::is_released()
     }

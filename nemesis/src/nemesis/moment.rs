@@ -1,4 +1,5 @@
-//! Waits for the moment at which a fault is aimed: a call on files, or a line of a log.
+//! Waits for the trigger point of a fault, which the code calls its *moment*: a call on files, or a
+//! line of a log.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,17 +12,18 @@ use crate::schedule::services::nodes_named;
 use crate::schedule::{FaultPlan, Targets, TriggerEvent};
 use crate::vocabulary::{FaultKind, LogPattern, Node, node_name};
 
-/// An absence that ended no earlier than this before the wait began has led to the moment.
+/// The longest gap between a node's absence and the start of the wait for which the absence still
+/// counts as the cause of the trigger point.
 const ABSENCE_LEAD: Duration = Duration::from_secs(1);
 
-/// A time in which a fault kept a node away.
+/// A period in which a fault kept a node away.
 #[derive(Clone, Copy)]
 pub(crate) struct Absence {
     pub lasted: Duration,
     pub ended: Instant,
 }
 
-/// A fault that waits for a moment.
+/// A fault that waits for a trigger point.
 #[derive(Clone, Copy)]
 pub(super) struct AimedFault<'a> {
     pub id: u64,
@@ -32,7 +34,7 @@ pub(super) struct AimedFault<'a> {
 }
 
 impl NemesisCore {
-    /// Returns the node at which the moment came, or `None` if it did not come in time. The fault
+    /// Returns the node that reached the trigger point, or `None` if no node did in time. The fault
     /// then holds back the call that it has waited for.
     pub(super) async fn await_moment(&self, fault: AimedFault<'_>) -> Result<Option<Node>, String> {
         let nodes = self.watched_nodes(&fault.plan.targets)?;
@@ -50,12 +52,14 @@ impl NemesisCore {
                 return Ok(reached);
             }
 
-            // The moment may come again.
+            // Another fault took this trigger point. Release the call, and wait for the next
+            // occurrence.
             let held = self.lock().held.remove(&fault.id);
             drop(held);
         }
     }
 
+    /// Returns the nodes whose calls or logs can trigger a fault with these targets.
     fn watched_nodes(&self, targets: &Targets) -> Result<Vec<Node>, String> {
         Ok(match targets {
             Targets::Nodes(nodes) => nodes.clone(),
@@ -89,7 +93,8 @@ impl NemesisCore {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         };
 
-        // The precursor waits until the count has begun, so that the very next call is not missed.
+        // Hold the precursor (the call in `since`) until the count has begun, so that the very next
+        // call is not missed.
         let mut precursors = Vec::new();
         if let Some((action, file)) = &fault.plan.since {
             let calls = AwaitedCalls::OnNames(*action, Some(file.clone()));
@@ -113,7 +118,7 @@ impl NemesisCore {
         Ok(Some(nodes[place]))
     }
 
-    /// The position of the first of these calls that comes in time.
+    /// Returns the position of the first of these calls to arrive, or `None` if none does in time.
     async fn await_any(&self, calls: &[HeldCall], fault: AimedFault<'_>) -> Option<usize> {
         tokio::select! {
             (place, ()) = first(calls.iter().map(HeldCall::reached)) => Some(place),
@@ -121,7 +126,7 @@ impl NemesisCore {
         }
     }
 
-    /// The moment in words: `at its first write to wal/*, after 20 s away`.
+    /// Describes the trigger point, as in `at its first write to wal/*, after 20 s away`.
     pub(super) fn describe_moment(
         &self,
         fault: AimedFault<'_>,
@@ -147,6 +152,7 @@ impl NemesisCore {
         let absence = self.lock().absences.get(&node).copied();
         if let Some(absence) = absence.filter(|it| it.ended + ABSENCE_LEAD >= since) {
             let seconds = absence.lasted.as_secs_f64();
+            // Show a decimal only if the number rounds to less than 10.
             let decimals = usize::from(seconds < 9.95);
             words += &format!(", after {seconds:.decimals$} s away");
         }

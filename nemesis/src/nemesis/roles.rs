@@ -8,22 +8,23 @@ use crate::cluster::Transactions;
 use crate::inject::within;
 use crate::vocabulary::{Node, Role};
 
-/// The time between two requests. An election takes a while.
+/// The time between two requests for the leader. An election takes a while.
 pub(super) const LEADER_POLL: Duration = Duration::from_millis(20);
 
-/// The same for roles that last only as long as a transaction.
+/// The time between two requests for roles that last only as long as a transaction.
 const TXN_POLL: Duration = Duration::from_millis(2);
 
-/// How long to wait before asking again. Some nodes are asked by starting a program for each: that
-/// must not keep the machine busy.
+/// Returns the pause before the next request, given how long the last request took. Some nodes are
+/// asked by starting a program for each, which must not keep the host busy.
 pub(super) fn poll_pause(least: Duration, took: Duration) -> Duration {
     const LONGEST: Duration = Duration::from_millis(200);
     least.max((4 * took).min(LONGEST))
 }
 
 impl NemesisCore {
-    /// Looks for a free node with this role until the last call. Faults take turns on equal ones.
-    /// `among` are the nodes of one service, if the role is within that.
+    /// Looks for an unclaimed node with this role until `last_call`. If several nodes qualify
+    /// equally, faults take turns among them. `among` restricts the search to the nodes of one
+    /// service.
     pub(super) async fn await_role(
         &self,
         role: Role,
@@ -43,6 +44,7 @@ impl NemesisCore {
                 }
             };
             match within(self.limits.leader, holder).await {
+                // When time is up, return even a claimed node.
                 Some(Some(node)) if !may_wait || !is_taken(&node) => return Ok(node),
                 _ if may_wait => {
                     let least = match role {
@@ -69,8 +71,8 @@ impl NemesisCore {
     }
 }
 
-/// The node with the highest count, if any is above 0. `turn` selects among equal ones, so that it
-/// is not always the first node.
+/// Returns the node with the highest count, if any is above 0. `turn` selects among equal counts,
+/// so that the first node does not always win.
 fn with_most(counts: &BTreeMap<Node, u64>, turn: u64) -> Option<Node> {
     let most = *counts.values().max()?;
     let mut nodes = counts.iter().filter(|(_, count)| **count == most);

@@ -1,4 +1,5 @@
-//! The start of faults. All ways to start one only choose its times, and lead to `spawn_fault`.
+//! The public ways to start faults. Each only chooses the fault's times, and leads to
+//! `spawn_fault`.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -10,20 +11,23 @@ use crate::schedule::{FaultWindow, LastFault, Schedule, ScheduledFault};
 use crate::vocabulary::FaultKind;
 
 impl Nemesis {
-    /// Begins a fault now, whatever its `at` says. It ends after its length, or when it is released. It
-    /// waits for its event and its targets for at most `wait`. `id` must not be that of an earlier fault.
+    /// Begins a fault now, whatever its `at` says. The fault ends after its length, or when it is
+    /// released. It waits for its event and its targets for at most `wait`. `id` must differ from
+    /// the ids of all earlier faults.
     pub fn begin(&self, fault: ScheduledFault, id: u64, wait: Duration) -> HeldFault {
         let now = Instant::now();
         let latest = LatestStart {
             usual: now + wait,
             if_only: now + wait,
         };
-        // Its `at` seeds what it draws, so it stays as a replay will have it.
+        // Move the origin instead of changing `at`, which seeds the fault's random choices and must
+        // be the same in a replay.
         let origin = now.checked_sub(fault.at).unwrap_or(now);
         self.spawn_fault(id, fault, origin, latest)
     }
 
-    /// Begins the faults at these positions, each at its time. `now` is the present time of the schedule.
+    /// Begins the faults at these positions, each at its time. `now` is the current time within the
+    /// schedule.
     pub fn begin_part(
         &self,
         plan: &Schedule,
@@ -45,7 +49,8 @@ impl Nemesis {
         begun
     }
 
-    /// Allows faults again after [`Nemesis::heal_all`]. Returns whether the cluster is whole.
+    /// Allows faults again after [`Nemesis::heal_all`]. Returns whether every node is up and all
+    /// damage is repaired.
     pub async fn resume(&self) -> bool {
         self.core.stop.send_replace(false);
         let by = RetryUntil::Heal(Instant::now() + self.core.limits.ready);
@@ -57,14 +62,15 @@ impl Nemesis {
     pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
         fault.lasts = HeldFault::ENDLESS;
         if fault.fault == FaultKind::PowerLoss {
-            // The caller may have to cause the next sync, and waits for the fault first.
+            // Cut the power at once. The caller waits for the fault first, so it could not cause a
+            // sync.
             fault.sync = Some(0);
         }
         self.begin(fault, id, HeldFault::TARGET_TIMEOUT)
     }
 
-    /// Carries out a schedule, whose times count from now, and returns when every fault is over.
-    /// Call this only once.
+    /// Runs a schedule, whose times count from now, and returns when every fault is over. Call this
+    /// only once.
     ///
     /// The faults continue if the returned future is dropped. Only [`Nemesis::heal_all`] ends them
     /// early.

@@ -1,18 +1,21 @@
-//! Lets a fault whose moment has come take a node that is still starting.
+//! Lets a fault that has reached its trigger point (its *moment*) take over a node that is still
+//! starting.
 //!
 //! ```text
 //!   first fault    kill ── restart ── waits until the node is ready ───────────── healed
 //!   aimed fault                 '── moment ── kill ── restart ── ready ── healed ──^
 //! ```
 //!
-//! The first fault keeps its claim behind the second one, and its time limit does not run meanwhile.
+//! The first fault keeps its claim behind the second fault's, and its time limit does not run in
+//! the meantime.
 
 use std::time::{Duration, Instant};
 
 use super::{NemesisCore, NemesisState};
 use crate::vocabulary::{FaultKind, Node};
 
-/// These act at once. The others prepare for a while, or need a node that serves.
+/// The kinds of fault that can take a node over, because they act at once. The other kinds prepare
+/// for a while, or need a node that serves.
 pub(super) const TAKING_KINDS: [FaultKind; 4] = [
     FaultKind::Kill,
     FaultKind::Terminate,
@@ -20,8 +23,8 @@ pub(super) const TAKING_KINDS: [FaultKind; 4] = [
     FaultKind::Pause,
 ];
 
-/// How long a fault keeps its moment while the heal of another fault ends. It must be shorter than the
-/// time for which a call is held back.
+/// The longest time that a fault waits at its trigger point for another fault's heal to end. This
+/// must be shorter than the time for which a call is held back.
 const HEAL_END_MAX: Duration = Duration::from_millis(500);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -29,14 +32,14 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Takeover {
     Claimed,
-    /// Another fault was aimed at the same instant, and came first.
+    /// Another fault had the same trigger point, and came first.
     Forestalled,
-    /// The nodes are down, or under a fault that lasts.
+    /// The nodes are down, or under a fault that is still in place.
     Blocked,
 }
 
 impl NemesisCore {
-    /// Claims the nodes of a fault whose moment has come.
+    /// Claims the nodes of a fault that has reached its trigger point.
     pub(super) async fn take_over(&self, id: u64, kind: FaultKind, nodes: &[Node]) -> Takeover {
         let deadline = Instant::now() + HEAL_END_MAX;
         loop {
@@ -67,7 +70,7 @@ impl NemesisState {
             }
         }
 
-        // A power loss takes a failing disk by its own rule.
+        // A power loss takes over a failing disk by its own rule, when it claims its nodes.
         let has_failing_disk = nodes.iter().any(|it| self.failing_disks.contains(it));
         if has_failing_disk {
             return Takeover::Claimed;
@@ -85,7 +88,7 @@ impl NemesisState {
         Takeover::Claimed
     }
 
-    /// Whether the fault that has this node gives way to one of this kind.
+    /// Returns whether the fault that has claimed this node gives way to a fault of the kind `to`.
     fn can_yield(&self, node: Node, to: FaultKind) -> bool {
         let (id, kind) = self.claims[&node];
         match kind {
@@ -96,7 +99,7 @@ impl NemesisState {
         }
     }
 
-    /// Whether another fault has taken this node from the fault `id`, and still has it.
+    /// Returns whether another fault has taken this node from the fault `id`, and still has it.
     pub(crate) fn is_interrupted(&self, id: u64, node: Node) -> bool {
         let mut earlier = self.interrupted.get(&node).into_iter().flatten();
         earlier.any(|(other, _)| *other == id)

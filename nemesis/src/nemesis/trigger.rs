@@ -1,4 +1,5 @@
-//! Waits for the event of a fault.
+//! Waits for the event that triggers a fault, such as a new leader, a number of operations or a
+//! call on files.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +11,12 @@ use crate::inject::{Injection, within};
 use crate::report::{MISSED_MOMENT, MOMENT};
 use crate::schedule::{AwaitedLeader, Targets, TriggerEvent};
 
-/// The time between two checks of fast counters. It misses at most a few operations.
+/// The time between two checks of fast counters. A check is late by at most a few operations.
 const COUNTER_POLL: Duration = Duration::from_millis(2);
 
 impl NemesisCore {
-    /// Waits for an event until the last call, and adds it to the fault's report. An error says that it
-    /// did not happen.
+    /// Waits for an event until `last_call`, and adds it to the fault's report. Returns an error if
+    /// the event did not happen.
     pub(super) async fn await_event(
         &self,
         it: &mut Injection<'_>,
@@ -54,7 +55,8 @@ impl NemesisCore {
         Ok(())
     }
 
-    /// Reports the moment of a fault, unless the fault is so `late` that the moment has passed.
+    /// Reports the trigger point of a fault, unless the fault is so `late` that the point has
+    /// passed.
     pub(super) fn report_moment(&self, it: &mut Injection<'_>, late: Duration) {
         if let Some(moment) = it.moment.take().filter(|_| late < LATE_MIN) {
             it.fact(MOMENT, &*moment);
@@ -76,7 +78,7 @@ impl NemesisCore {
                     let holder = within(self.limits.leader, self.role_holder(role, id)).await;
                     (holder.flatten().is_some(), COUNTER_POLL)
                 }
-                // Moments are not polled.
+                // Trigger points are awaited, not polled.
                 _ => return false,
             };
             if happened || Instant::now() >= last_call {
@@ -89,7 +91,7 @@ impl NemesisCore {
     }
 }
 
-/// Whether the awaited leader leads. `before` is the first leader that was seen.
+/// Returns whether `now` is the awaited leader. `before` remembers the first leader that was seen.
 fn is_awaited(who: AwaitedLeader, before: &mut Option<Leader>, now: Option<Leader>) -> bool {
     now.is_some_and(|now| match who {
         AwaitedLeader::Node(node) => now.node == node,

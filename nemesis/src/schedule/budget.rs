@@ -17,21 +17,22 @@ pub struct Budget {
     pub all: Option<usize>,
     /// The limit while a fault of this kind is installed, including its own targets.
     pub with: BTreeMap<FaultKind, usize>,
-    /// Faults that run once for the whole cluster, and count as one node.
+    /// The faults that run once for the whole cluster, and count as one node.
     pub once: BTreeSet<FaultKind>,
-    /// The maximum error of clocks; any if not given.
+    /// The maximum error of clocks. `None` allows any error.
     pub clocks: Option<Duration>,
 }
 
 impl Budget {
-    /// The maximum number of targets for a kind of fault.
+    /// Returns the maximum number of targets for a kind of fault.
     pub fn of(&self, kind: FaultKind) -> usize {
         let all = self.all.filter(|_| kind.info().takes_nodes_away);
         let own = self.with.get(&kind).copied();
         all.into_iter().chain(own).min().unwrap_or(usize::MAX)
     }
 
-    /// The minimum number of nodes that are away at the same time because of this fault and target.
+    /// Returns the minimum number of nodes that are away at the same time because of this fault and
+    /// target.
     pub fn least(&self, kind: FaultKind, target: Target, nodes: usize) -> usize {
         match target.sizes(nodes) {
             _ if target == Target::Rolling || self.once.contains(&kind) => 1,
@@ -44,13 +45,15 @@ impl Budget {
         self.all.is_none() && self.with.is_empty() && self.clocks.is_none()
     }
 
-    /// The positions of faults that exceed the limit together with those that overlap them.
+    /// Returns the positions of the faults that exceed the limit together with the faults that
+    /// overlap them.
     pub fn exceeded(&self, faults: &[ScheduledFault], nodes: usize) -> Vec<usize> {
         self.exceeded_apart(faults, nodes, &[])
     }
 
-    /// The same if the limits of the kinds `by_themselves` count only faults of their own kind. All faults that
-    /// end processes are of one kind here, because each takes the memory of its nodes.
+    /// Like `exceeded`, but the limit of a kind in `by_themselves` counts only faults of that kind.
+    /// All faults that end processes count as one kind here, because each loses the memory of its
+    /// nodes.
     pub fn exceeded_apart(
         &self,
         faults: &[ScheduledFault],
@@ -79,7 +82,8 @@ impl Budget {
         (0..all.len()).filter(exceeds).collect()
     }
 
-    /// Whether a fault fits next to these others. Each keeps its nodes for `guard` after its end.
+    /// Returns whether a fault fits next to the faults in `beside`. Each fault keeps its nodes for
+    /// `guard` after its end.
     pub(super) fn allows(
         &self,
         fault: &ScheduledFault,
@@ -91,7 +95,7 @@ impl Budget {
         moments.all(|now| now.iter().all(|one| self.admits(one, &now, nodes)))
     }
 
-    /// Whether a fault fits while all these are installed.
+    /// Returns whether a fault is within its limits while all faults in `now` are installed.
     fn admits(&self, fault: &ScheduledFault, now: &[&ScheduledFault], nodes: usize) -> bool {
         let counts = |other: &&&ScheduledFault| {
             std::ptr::eq(**other, fault) || other.fault.info().takes_nodes_away
@@ -101,7 +105,9 @@ impl Budget {
         is_close && self.count(now.iter().filter(counts).copied(), nodes) <= self.of(fault.fault)
     }
 
+    /// Returns the number of nodes that these faults take away together.
     fn count<'a>(&self, faults: impl Iterator<Item = &'a ScheduledFault>, nodes: usize) -> usize {
+        // Named nodes count once each. `others` counts targets that could be any node.
         let (mut named, mut others) = (BTreeSet::new(), 0);
         for fault in faults {
             match (&fault.targets, fault.shape) {
@@ -111,7 +117,8 @@ impl Budget {
                 (Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_), _) => others += 1,
                 (Targets::Nodes(_), Some(Shape::Bridge)) => others += cut_off(Shape::Bridge, nodes),
                 (Targets::Nodes(ends), Some(Shape::Links)) => named.extend(ends),
-                // Either side of a partition may be named.
+                // Either side of a partition may be named. The smaller side is the one that is
+                // away.
                 (Targets::Nodes(side), Some(_)) if 2 * side.len() > nodes => {
                     named.extend((1..=nodes as Node).filter(|node| !side.contains(node)));
                 }
@@ -122,13 +129,14 @@ impl Budget {
     }
 }
 
-/// The overlapping faults at the start of each one: that is when most nodes are away.
+/// Returns the sets of faults in place at the start of `fault`, and at each start of another fault
+/// during it. Most nodes are away at these times.
 fn overlaps<'a>(
     fault: &'a ScheduledFault,
     beside: &[&'a ScheduledFault],
     guard: Duration,
 ) -> Vec<Vec<&'a ScheduledFault>> {
-    // An event can come at any time.
+    // A fault that waits for an event can come at any later time.
     let until = |one: &ScheduledFault| match one.after {
         Some(_) => Duration::MAX,
         None => one.end() + guard,
@@ -145,6 +153,7 @@ fn overlaps<'a>(
     moments.chain([fault.at]).map(now).collect()
 }
 
+/// Returns the smallest number of nodes that a partition of this shape cuts off from the rest.
 pub(super) fn cut_off(shape: Shape, nodes: usize) -> usize {
     match (shape, shape.side_sizes(nodes)) {
         // The bridge and one half form a majority.
@@ -218,7 +227,7 @@ mod tests {
         ] {
             assert_eq!(beside(fault), expected, "{fault}");
         }
-        // What runs once for the cluster counts as one node, whomever it names.
+        // A fault that runs once for the cluster counts as one node, whichever nodes it names.
         let once = Budget {
             once: [FaultKind::Terminate].into(),
             ..two.clone()
@@ -229,7 +238,7 @@ mod tests {
         assert_eq!(exceeded(&once, &format!("{kill},{beside_it}")), [0, 1]);
         assert_eq!(once.least(FaultKind::Terminate, Target::All, 5), 1);
         assert_eq!(once.least(FaultKind::Kill, Target::All, 5), 5);
-        // A kind has a limit of its own, also one that takes nobody away.
+        // A kind has a limit of its own, even if it takes no node away.
         let one = Budget {
             with: [(FaultKind::Loss, 1)].into(),
             ..Budget::default()

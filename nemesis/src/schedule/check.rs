@@ -1,4 +1,5 @@
-//! Converts a fault as it is written into one that can be carried out.
+//! Validates a fault as it is written in a schedule, and converts it into a form that can be
+//! injected.
 //!
 //! A [`ScheduledFault`] has a field for every option of every fault, so it can describe a pause with
 //! a disk error. A [`Fault`] cannot. Each fault passes through [`validate`] before it is injected.
@@ -31,16 +32,17 @@ pub(crate) struct FaultPlan {
     pub since: Option<(FileAction, Pattern)>,
     pub lasts: Duration,
     pub targets: Targets,
-    /// The files whose calls count; all if not given.
+    /// The pattern for the files whose calls count. `None` means all files.
     pub file: Option<Pattern>,
 }
 
 impl ScheduledFault {
-    /// This fault with its defaults filled in.
+    /// Returns this fault with its defaults filled in.
     ///
     /// # Errors
     ///
-    /// What was expected instead, if the fault is impossible in a cluster of `nodes` nodes.
+    /// If the fault is impossible in a cluster of `nodes` nodes. The message says what was expected
+    /// instead.
     pub fn checked(self, nodes: usize) -> Result<ScheduledFault, String> {
         validate(self, nodes).map(|checked| checked.written)
     }
@@ -83,7 +85,7 @@ pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<Chec
     })
 }
 
-/// Listed links imply the shape and the targets of a partition.
+/// Fills in the shape and the targets of a partition from its listed links.
 fn infer_from_links(written: &mut ScheduledFault) {
     let ends: BTreeSet<Node> = written.links.iter().flat_map(|it| [it.0, it.1]).collect();
     written.targets = Targets::Nodes(ends.into_iter().collect());
@@ -103,6 +105,7 @@ fn check_named_nodes(targets: &Targets, nodes: usize) -> Result<(), String> {
     named.iter().try_for_each(|node| check_node(*node, nodes))
 }
 
+/// Refuses an option that belongs to other kinds of fault, and names those kinds.
 fn refuse_foreign_options(written: &ScheduledFault) -> Result<(), String> {
     let kind = written.fault;
     let options = written.options();
@@ -131,6 +134,7 @@ fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String
     parse_file_pattern(file).map(Some)
 }
 
+/// Validates `since`, the call on names that must come before the calls that a fault counts.
 fn read_precursor(written: &ScheduledFault) -> Result<Option<(FileAction, Pattern)>, String> {
     let Some(since) = &written.since else {
         return Ok(None);
@@ -172,6 +176,7 @@ pub(super) fn check_node(node: Node, nodes: usize) -> Result<(), String> {
 fn check_targets(kind: FaultKind, targets: &Targets) -> Result<(), String> {
     let may_be = |target| kind.targets().contains(&target);
     let (fits, expected) = match targets {
+        // Only a fault that can hit a minority may name several nodes.
         Targets::Nodes(list) => (list.len() == 1 || may_be(Target::Minority), "one node"),
         Targets::Edge(_) => (kind.is_on_clients(), "nodes"),
         Targets::LeaderOf(_) => (may_be(Target::Leader), "one node"),

@@ -1,19 +1,20 @@
-//! Draws a schedule from a seed.
+//! Generates a random schedule from a seed.
 //!
 //! A system consists of *places*: its services, and the edges between them. A single cluster is one
 //! place. Faults first get their times, by one of two rules:
 //!
 //! - Each kind has a *timeline* at its own pace, from its own random stream, so adding a kind does
-//!   not change the times of the others. Each fault goes to the free place that has had the fewest.
+//!   not change the times of the other kinds. Each fault goes to the free place that has had the
+//!   fewest faults.
 //! - The faults of services, and of a cluster that recovers slowly, take [`turns`] instead, unless
 //!   the user sets a pace.
 //!
 //! Then each fault gets its nodes and options ([`kind`]), so that it fits next to the others
 //! ([`placement`]).
 //!
-//! One fault of each kind is *sure*. It names its nodes unless only roles are allowed, and no
-//! overlapping fault can take them away. Sure faults are placed first. Other faults are placed by
-//! time, and left out if no node is free.
+//! One fault of each kind is *sure*: it must be in the schedule. It names its nodes unless only
+//! roles are allowed, and no overlapping fault can take them away. Sure faults are placed first.
+//! Other faults are placed by time, and left out if no node is free.
 
 mod coverage;
 mod kind;
@@ -33,7 +34,7 @@ use super::options::{DrawError, FaultPace, ScheduleOptions};
 use crate::rng::{FaultRng, stream};
 use crate::vocabulary::{FaultKind, Node};
 
-/// Draws a schedule. The same seed and options give the same schedule.
+/// Generates a schedule. The same seed and options give the same schedule.
 ///
 /// Every requested kind of fault occurs at least once, or the error says why not. All faults are
 /// healed before the quiet time at the end.
@@ -41,7 +42,8 @@ pub fn draw(seed: u64, options: &ScheduleOptions) -> Result<Schedule, DrawError>
     generate(seed, options, &[Place::cluster(options)])
 }
 
-/// Draws the faults of all places. `common` has the kinds, the pace and the limit for all nodes.
+/// Generates the faults of all places. `common` has the kinds, the pace and the limit for all
+/// nodes.
 fn generate(seed: u64, common: &ScheduleOptions, places: &[Place]) -> Result<Schedule, DrawError> {
     match fill_schedule(seed, common, prepare_kinds(seed, common, places, true)?) {
         // Rolling faults need all nodes for long, so there may be room without them.
@@ -52,7 +54,8 @@ fn generate(seed: u64, common: &ScheduleOptions, places: &[Place]) -> Result<Sch
     }
 }
 
-/// Pairs each kind of fault with the places that it fits, sorted by kind. It must fit at least one.
+/// Pairs each kind of fault with the places that it fits, sorted by kind. Fails if a kind fits no
+/// place.
 fn prepare_kinds<'a>(
     seed: u64,
     common: &ScheduleOptions,
@@ -79,6 +82,7 @@ fn prepare_kinds<'a>(
     Ok(kinds)
 }
 
+/// Chooses the times of all faults, and then the targets of each.
 fn fill_schedule(
     seed: u64,
     common: &ScheduleOptions,
@@ -93,7 +97,8 @@ fn fill_schedule(
         kind.coverage.expect_faults(count);
     }
 
-    // A slot with a fixed node has the fewest choices. Faults that cannot overlap pack best by time.
+    // Place sure slots first. Then prefer slots with a fixed node, which have the fewest choices.
+    // Faults that cannot overlap pack best in order of time.
     slots.sort_by_key(|slot| {
         let is_by_kind = slot.sure && kinds[slot.kind].place.allows_overlap();
         let at = if is_by_kind { 0 } else { slot.at };
@@ -116,7 +121,8 @@ fn fill_schedule(
     })
 }
 
-/// Finds a place and targets for a slot, at its own time if possible. Only a sure one must fit.
+/// Finds a place and targets for a slot, at its own time if possible. Fails only if a sure slot
+/// does not fit.
 fn place_slot<'a>(
     slot: TimeSlot,
     kinds: &mut [KindDraw<'a>],
@@ -125,6 +131,8 @@ fn place_slot<'a>(
 ) -> Result<(), DrawError> {
     let fault = kinds[slot.kind].fault;
     let mut choices = vec![slot.kind];
+    // Other places may take this slot too. Prefer those with the fewest faults, and break ties at
+    // random.
     if !kinds[slot.kind].takes_turns && slot.node.is_none() {
         choices.extend((slot.kind + 1..kinds.len()).filter(|it| kinds[*it].fault == fault));
         rng.shuffle(&mut choices);
@@ -140,19 +148,20 @@ fn place_slot<'a>(
     Ok(())
 }
 
+/// The time of a fault that has no targets yet, in milliseconds.
 #[derive(Clone, Copy)]
 struct TimeSlot {
-    /// The index of its [`KindDraw`].
+    /// The index of the slot's [`KindDraw`].
     kind: usize,
     at: u64,
     lasts: u64,
     sure: bool,
-    /// The node that it must hit, if that is fixed.
+    /// The node that the fault must hit, if that is fixed.
     node: Option<Node>,
 }
 
-/// The times of the faults that take no turns. The first place of a kind draws them for all its
-/// places, but each place has its own upgrade.
+/// Generates the times of the faults that take no turns. The first place of a kind generates them
+/// for all its places, but each place has its own upgrade.
 fn draw_timelines(kinds: &mut [KindDraw]) -> Vec<TimeSlot> {
     let mut slots = Vec::new();
     let mut drawn = BTreeSet::new();
@@ -174,7 +183,7 @@ fn draw_timelines(kinds: &mut [KindDraw]) -> Vec<TimeSlot> {
     slots
 }
 
-/// The times of one kind of fault at its own pace. One of them is sure.
+/// Generates the times of one kind of fault at its own pace, and makes one slot sure.
 fn draw_timeline(kind: usize, pace: FaultPace, rng: &mut FaultRng) -> Vec<TimeSlot> {
     let gap = pace.interval - pace.lasts;
     let slot = |at, lasts| TimeSlot {
@@ -193,8 +202,10 @@ fn draw_timeline(kind: usize, pace: FaultPace, rng: &mut FaultRng) -> Vec<TimeSl
             break;
         }
         slots.push(slot(at, lasts));
+        // Each gap is between half and one and a half times the mean.
         at += lasts + rng.between(gap.div_ceil(2), gap * 3 / 2);
     }
+    // Every kind must occur at least once.
     if slots.is_empty() {
         let lasts = pace.draw_lasts(rng);
         let at = rng.between(pace.start, pace.end - lasts);

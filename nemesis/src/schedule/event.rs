@@ -1,5 +1,5 @@
 //! The events that faults can wait for. Unlike a time, an event comes at the same point of a run on
-//! any machine, fast or slow.
+//! any host, fast or slow.
 
 use std::fmt;
 use std::str::FromStr;
@@ -26,20 +26,20 @@ pub enum TriggerEvent {
     /// A target of the fault is about to begin its n-th sync since the wait began. If the fault
     /// names no nodes, any node counts.
     Sync(u64),
-    /// The same for writes.
+    /// Like `Sync`, for writes.
     Write(u64),
-    /// The same for creations of files and folders.
+    /// Like `Sync`, for creations of files and folders.
     Create(u64),
-    /// The same for renames. The file is known by its new name.
+    /// Like `Sync`, for renames. The file is known by its new name.
     Rename(u64),
-    /// The same for deletions.
+    /// Like `Sync`, for deletions.
     Delete(u64),
-    /// A target of the fault has written such a line to a log since the wait began.
+    /// A target of the fault has written a matching line to a log since the wait began.
     Log(LogPattern),
 }
 
 impl TriggerEvent {
-    /// The event for the call with this number.
+    /// Returns the event for the `count`-th call of this kind.
     pub fn of_action(action: FileAction, count: u64) -> TriggerEvent {
         match action {
             FileAction::Create => Self::Create(count),
@@ -50,7 +50,7 @@ impl TriggerEvent {
         }
     }
 
-    /// The kind and number of the call on files, if the event is one.
+    /// Returns the kind and number of the call on files, if the event is such a call.
     pub fn at_action(self) -> Option<(FileAction, u64)> {
         match self {
             Self::Create(count) => Some((FileAction::Create, count)),
@@ -62,12 +62,13 @@ impl TriggerEvent {
         }
     }
 
-    /// Whether it is a moment at one node: a call on files, or a line of a log.
+    /// Returns whether the event is a trigger point at one node: a call on files, or a line of a
+    /// log.
     pub fn is_moment(self) -> bool {
         self.at_action().is_some() || matches!(self, Self::Log(_))
     }
 
-    /// Whether it is a call that changes the names in a folder.
+    /// Returns whether the event is a call that changes the names in a folder.
     pub fn changes_names(self) -> bool {
         self.at_action().is_some_and(|(it, _)| it.changes_names())
     }
@@ -81,7 +82,7 @@ impl TriggerEvent {
         }
     }
 
-    /// The role that the system must support for it, if any.
+    /// Returns the role that the system must support for this event, if any.
     pub fn role(self) -> Option<Role> {
         match self {
             Self::Leader(_) => Some(Role::Leader),
@@ -98,7 +99,7 @@ impl TriggerEvent {
 pub struct Precursor {
     /// The kind of call.
     pub call: FileAction,
-    /// A pattern for its file.
+    /// A pattern for the call's file.
     pub file: String,
 }
 
@@ -152,10 +153,12 @@ impl FromStr for AwaitedLeader {
     }
 }
 
+/// Returns the placeholder for a missing `at`, which `check_trigger` replaces.
 pub(super) fn no_time() -> Duration {
     Duration::MAX
 }
 
+/// Validates a fault's event, and sets a missing `at` to zero if there is an event.
 pub(super) fn check_trigger(fault: &mut ScheduledFault, nodes: usize) -> Result<(), String> {
     if let Some(TriggerEvent::Leader(AwaitedLeader::Node(node))) = fault.after {
         check_node(node, nodes)?;

@@ -1,5 +1,5 @@
-//! The last fault. When all others are healed, a few nodes are broken again until the other nodes
-//! have served without them.
+//! The last fault of a run. When all other faults are healed, a few nodes are broken again until
+//! the other nodes have served without them.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,13 +18,13 @@ use crate::vocabulary::{FaultKind, Node};
 pub struct LastFault {
     /// A kill, a pause or a partition.
     pub fault: FaultKind,
-    /// The nodes that it hits: fewer than half, by name.
+    /// The nodes that the fault hits: fewer than half, by name.
     pub targets: Targets,
 }
 
 impl LastFault {
-    /// Draws `count` nodes and one of the suitable kinds of fault. Returns `None` if there are
-    /// none.
+    /// Chooses `count` nodes and one of the suitable kinds of fault at random. Returns `None` if no
+    /// kind is suitable, or `count` is 0.
     pub fn draw(seed: u64, kinds: &[FaultKind], nodes: Node, count: usize) -> Option<LastFault> {
         let mut rng = FaultRng(stream(seed, "nemesis/last"));
         let mut can_stay = kinds.to_vec();
@@ -37,7 +37,7 @@ impl LastFault {
         Some(LastFault { fault, targets })
     }
 
-    /// The nodes that it hits.
+    /// Returns the nodes that the fault hits.
     pub fn nodes(&self) -> &[Node] {
         match &self.targets {
             Targets::Nodes(nodes) => nodes,
@@ -58,14 +58,14 @@ impl LastFault {
         }
     }
 
-    /// The same as a scheduled fault that begins now and lasts until everything is healed.
+    /// Converts this to a scheduled fault that begins now and lasts until everything is healed.
     #[cfg(unix)]
     pub(crate) fn scheduled(&self) -> super::ScheduledFault {
         use std::time::Duration;
 
         let (now, long, targets) = (Duration::ZERO, Duration::from_secs(3600), &self.targets);
         let mut fault = super::ScheduledFault::new(self.fault, now, long, targets.clone());
-        // Clients are silent now anyway.
+        // Clients are already paused at this point.
         fault.quiet = self.fault.has_option(FaultOption::Quiet);
         fault.shape = self
             .fault

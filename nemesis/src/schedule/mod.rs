@@ -1,7 +1,7 @@
 //! The faults of a run with their times and targets, known before the first one starts.
 //!
-//! A schedule is drawn from a seed ([`draw`]) or read from a file ([`Schedule::load`]); a replay
-//! uses the file. It has no absolute times, and the same inputs give the same bytes.
+//! A schedule is generated from a seed ([`draw`]) or read from a file ([`Schedule::load`]); a
+//! replay uses the file. It has no absolute times, and the same inputs give the same bytes.
 //!
 //! ```text
 //! {"seed":7,"faults":[
@@ -81,20 +81,21 @@ pub use tribunal_adapter::span::{Seconds, parse_span};
 /// The faults of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Schedule {
-    /// The seed that it was drawn from; 0 if it was written by hand.
+    /// The seed that the schedule was generated from; 0 if it was written by hand.
     pub seed: u64,
     /// The faults, sorted by start time. The position of a fault is its id.
     pub faults: Vec<ScheduledFault>,
-    /// The fault that begins when these are healed, and lasts until the other nodes have served.
+    /// The fault that begins when all others are healed, and lasts until the other nodes have
+    /// served.
     pub last: Option<LastFault>,
 }
 
-/// The latest times for late faults, counted like the times of the schedule.
+/// The latest times for faults that have to wait, counted like the times of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultWindow {
-    /// For faults on nodes and links, before the quiet time at the end.
+    /// The limit for faults on nodes and links, which is the start of the quiet time at the end.
     pub quiet: Duration,
-    /// For requests to the cluster, which disturb little.
+    /// The limit for requests to the cluster, which disturb little.
     pub end: Duration,
 }
 
@@ -102,24 +103,24 @@ pub struct FaultWindow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with `fault`")]
 pub struct ScheduledFault {
-    /// When it starts, counted from the start of the load.
+    /// The start of the fault, counted from the start of the workload.
     #[serde(with = "span", default = "event::no_time")]
     pub at: Duration,
-    /// The event that it waits for from then on.
+    /// The event that the fault waits for from `at` on.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub after: Option<TriggerEvent>,
-    /// The call that must come before that event, if that is a call too.
+    /// The call that must come before that event, if the event is a call too.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub since: Option<Precursor>,
-    /// How long it lasts.
+    /// The length of the fault.
     #[serde(rename = "for", with = "span")]
     pub lasts: Duration,
     /// The kind of fault.
     pub fault: FaultKind,
-    /// How a partition divides the cluster.
+    /// The shape in which a partition divides the cluster.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub shape: Option<Shape>,
-    /// How a partition cuts its links.
+    /// The way in which a partition cuts its links.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cut: Option<Cut>,
     /// The links that a partition cuts, if it lists them.
@@ -128,13 +129,14 @@ pub struct ScheduledFault {
     /// The output after which a node ends itself.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub crash: Option<CrashPlace>,
-    /// The strength.
+    /// The strength, for faults that have a strength.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub strength: Option<Strength>,
-    /// The bytes in the requests whose responses it hits; any request if not given.
+    /// The bytes that a request must contain for the fault to hit its response; any request if not
+    /// given.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub to: Option<BytePattern>,
-    /// The most responses that it hits.
+    /// The maximum number of responses that the fault hits.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub times: Option<u64>,
     /// The damage to a file.
@@ -146,7 +148,7 @@ pub struct ScheduledFault {
     /// The error with which calls on files fail.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub error: Option<DiskError>,
-    /// The kind of those calls; syncs if not given.
+    /// The kind of the calls that fail; syncs if not given.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub call: Option<DiskCall>,
     /// A pattern such as `wal/*` for files in the node's data folder, whose calls count;
@@ -156,18 +158,18 @@ pub struct ScheduledFault {
     /// The change to a clock.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub clock: Option<ClockChange>,
-    /// Whether clients first pause, so that the last acknowledged write is known.
+    /// True if clients first pause, so that the last acknowledged write is known.
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub quiet: bool,
-    /// Whether only the main process of each node is killed, as `kill -9 PID` does.
+    /// True if only the main process of each node is killed, as `kill -9 PID` does.
     #[serde(
         rename = "main-process",
         skip_serializing_if = "std::ops::Not::not",
         default
     )]
     pub main_process: bool,
-    /// The nodes that it hits. For a partition, the nodes on one side, or the node that keeps its
-    /// links in a bridge. Listed links imply them.
+    /// The nodes that the fault hits. For a partition, the nodes on one side, or the node that
+    /// keeps its links in a bridge. Listed links imply the targets.
     #[serde(default = "no_targets")]
     pub targets: Targets,
 }
@@ -221,14 +223,14 @@ pub enum Targets {
 }
 
 impl Targets {
-    /// Whether the nodes are hit one after the other.
+    /// Returns whether the nodes are hit one after the other.
     pub fn is_rolling(&self) -> bool {
         matches!(self, Targets::Rolling | Targets::RollingOf(_))
     }
 }
 
 impl Schedule {
-    /// The content of `schedule.json`, with one fault per line.
+    /// Returns the content of `schedule.json`, with one fault per line.
     pub fn to_json(&self) -> String {
         // Plain strings and lists can always be JSON.
         let line = |fault| serde_json::to_string(fault).expect("a fault is plain data");
@@ -246,14 +248,15 @@ impl Schedule {
         format!("{{\n  \"seed\": {seed},\n  \"faults\": [{faults}]{last}\n}}\n")
     }
 
-    /// The planned end of the last fault.
+    /// Returns the latest planned end of any fault.
     pub fn end(&self) -> Duration {
         let ends = self.faults.iter().map(ScheduledFault::end);
         ends.max().unwrap_or_default()
     }
 
-    /// How long a fault may wait for a role or for its request to take effect. It then lasts half
-    /// of its time. It ends when the next fault needs its targets, or when there is no more room.
+    /// Returns the time until which a fault may wait for a role, or for its request to take effect.
+    /// A fault that begins then lasts half of its time. It ends when the next fault needs its
+    /// targets, or when there is no more room.
     #[cfg(unix)]
     pub(crate) fn last_call(&self, fault: &ScheduledFault, window: FaultWindow) -> Duration {
         if fault.after.is_some() {
@@ -263,6 +266,8 @@ impl Schedule {
         let is_asked_for = fault.fault.is_asked_for();
         let FaultWindow { quiet, end } = window;
         let end = if is_asked_for { end } else { quiet };
+        // A request only gets in the way of requests of its kind. All other faults get in each
+        // other's way.
         let in_the_way = |other: &&ScheduledFault| match is_asked_for {
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
@@ -276,7 +281,7 @@ impl Schedule {
         next.unwrap_or(end).min(end).max(fault.end()) - fault.lasts / 2
     }
 
-    /// The actions on files that faults wait for.
+    /// Returns the actions on files that faults wait for.
     pub fn awaited_actions(&self) -> impl Iterator<Item = FileAction> {
         let faults = self.faults.iter();
         let precursors = faults
@@ -287,19 +292,20 @@ impl Schedule {
             .chain(precursors)
     }
 
-    /// The first sync or write that a fault waits for, if one does.
+    /// Returns the first sync or write that a fault waits for, if any fault does.
     pub fn waits_for_calls(&self) -> Option<DiskCall> {
         self.faults.iter().find_map(ScheduledFault::waits_for_call)
     }
 
-    /// The calls that the harness must intercept, if any. Each kind includes the earlier ones.
+    /// Returns the kind of calls that the harness must intercept, if any. Each kind includes the
+    /// earlier kinds.
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         self.calls_to_intercept(None)
     }
 
-    /// Like [`Schedule::asks`], for one node. Intercepted writes slow a node down, so one that no fault
-    /// waits for is spared.
+    /// Like [`Schedule::asks`], for one node. Intercepted writes slow a node down, so a node that
+    /// no fault waits for is spared.
     #[cfg(unix)]
     pub fn asks_of(&self, node: Node) -> Option<DiskCall> {
         self.calls_to_intercept(Some(node))
@@ -330,7 +336,7 @@ impl Schedule {
         calls
     }
 
-    /// Whether the power of this node, or of any, may fail.
+    /// Returns whether the power of this node may fail. With `None`, checks all nodes.
     pub fn may_cut_power(&self, node: Option<Node>) -> bool {
         let mut losses = self
             .faults
@@ -342,7 +348,7 @@ impl Schedule {
         })
     }
 
-    /// The kinds of faults, each once.
+    /// Returns the kinds of faults in the schedule, each once.
     pub fn kinds(&self) -> Vec<FaultKind> {
         let kinds: BTreeSet<FaultKind> = self.faults.iter().map(|fault| fault.fault).collect();
         kinds.into_iter().collect()
@@ -350,7 +356,7 @@ impl Schedule {
 }
 
 impl ScheduledFault {
-    /// A fault without options of its own.
+    /// Creates a fault without options of its own.
     pub fn new(fault: FaultKind, at: Duration, lasts: Duration, targets: Targets) -> Self {
         ScheduledFault {
             at,
@@ -377,7 +383,7 @@ impl ScheduledFault {
         }
     }
 
-    /// The names of its options that only some kinds of fault have.
+    /// Returns the names of the options that are set and that only some kinds of fault have.
     fn options(&self) -> Vec<String> {
         const OF_ALL: [&str; 7] = ["at", "after", "since", "for", "fault", "file", "targets"];
         let fields = serde_json::to_value(self).expect("a fault is plain data");
@@ -394,7 +400,7 @@ impl ScheduledFault {
         Some(self.after?.at_call()?.0)
     }
 
-    /// Its planned end, if it does not have to wait.
+    /// Returns the planned end of the fault, if it does not have to wait.
     pub fn end(&self) -> Duration {
         self.at + self.lasts
     }
@@ -453,7 +459,7 @@ impl<'de> serde::de::Visitor<'de> for TargetsVisitor {
         match word {
             "all" => Ok(Targets::All),
             "rolling" => Ok(Targets::Rolling),
-            // A service hides a role with its name.
+            // A service takes precedence over a role with the same name.
             name if services::nodes_named(name).is_ok() => {
                 services::parse_targets(name).map_err(E::custom)
             }
@@ -510,7 +516,7 @@ mod tests {
             all
         };
         assert_eq!(last_calls(15, 20), [8.0, 5.0, 19.5, 14.0, 18.0]);
-        // Its own time is there in any case.
+        // A fault always has at least its own planned time.
         assert_eq!(last_calls(4, 4), [3.0, 3.0, 5.5, 7.0, 11.0]);
     }
 

@@ -1,4 +1,4 @@
-//! The options for drawing a schedule, and the pace of its faults.
+//! The options for generating a schedule, and the pace of its faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,16 +10,17 @@ use crate::fault::{
 };
 use crate::rng::FaultRng;
 
-/// The minimum length of a fault. A shorter one might end before it has an effect.
+/// The minimum length of a fault. A shorter fault might end before it has an effect.
 pub const LASTS_MS_MIN: u64 = 200;
 
-/// The most time before the first fault, and after the last one.
+/// The maximum time without faults: before the first fault, and after the last.
 const CALM_MS_MAX: (u64, u64) = (1_000, 5_000);
 
-/// The number of turns for each kind of fault, if there is time: more if fewer do not hit all nodes.
+/// The minimum and maximum number of turns for each kind of fault, if there is time. A kind gets
+/// more turns if fewer do not hit all nodes.
 const ROUNDS: (u64, u64) = (2, 3);
 
-/// The options for drawing a schedule.
+/// The options for generating a schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScheduleOptions {
     /// The requested kinds of faults.
@@ -28,7 +29,7 @@ pub struct ScheduleOptions {
     pub roles: Vec<Role>,
     /// The number of nodes.
     pub nodes: usize,
-    /// The length of the load.
+    /// The length of the workload.
     pub duration: Duration,
     /// The allowed targets for each kind of fault; any if not given. Partitions use
     /// [`ScheduleOptions::shapes`] instead.
@@ -39,7 +40,8 @@ pub struct ScheduleOptions {
     pub cuts: Vec<Cut>,
     /// The outputs after which a node can end itself; any if empty.
     pub crash_after: Vec<CrashChoice>,
-    /// The maximum number of that output, if `crash_after` does not give one.
+    /// The highest number of that output at which a node crashes, if `crash_after` does not give a
+    /// number.
     pub crash_within: Option<u64>,
     /// The time between the crash of the first target and the kill of the others.
     pub crash_lag: Duration,
@@ -54,21 +56,21 @@ pub struct ScheduleOptions {
     pub lasts: Option<Duration>,
     /// The interval and the length for particular kinds of faults.
     pub paces: BTreeMap<FaultKind, (Option<Duration>, Option<Duration>)>,
-    /// The time without faults at the end of the load. The default is a seventh of the duration, at
-    /// most 5 s.
+    /// The time without faults at the end of the workload. The default is a seventh of the
+    /// duration, at most 5 s.
     pub quiet: Option<Duration>,
     /// The limit on nodes that are away at the same time.
     pub budget: Budget,
     /// The time that a slow cluster needs to recover from a fault. Faults of all kinds then take
     /// turns, with this time between them. They do not if this is 0, or if a pace is given.
     pub recovery: Duration,
-    /// Whether an upgraded node may return to its first version.
+    /// True if an upgraded node may return to its first version.
     pub can_roll_back: bool,
     /// The number of nodes that damage may hit in the course of a run. 0 means 1.
     pub damaged_nodes: usize,
-    /// Whether damage may take all data of a node.
+    /// True if damage may destroy all data of a node.
     pub can_lose_disks: bool,
-    /// Whether there are other nodes, from which a partition can cut even an only node.
+    /// True if other services exist, from which a partition can cut off even a service's only node.
     pub has_other_services: bool,
 }
 
@@ -79,7 +81,7 @@ pub(crate) fn plural(count: u64, noun: &str) -> String {
     }
 }
 
-/// The reason why no schedule could be drawn.
+/// The reason why no schedule could be generated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DrawError {
@@ -106,7 +108,7 @@ pub enum DrawError {
     /// The lengths and intervals of the faults do not fit.
     #[error("expected {what} of {limit}, found {}", Seconds(*found))]
     Pace {
-        /// The option.
+        /// The setting that does not fit.
         what: &'static str,
         /// The limit that would work.
         limit: String,
@@ -119,7 +121,7 @@ pub enum DrawError {
         /// The kind of fault.
         fault: FaultKind,
     },
-    /// The other faults leave no nodes for this one.
+    /// The other faults leave no nodes for this fault.
     #[error(
         "expected room for {fault} next to the other faults: allow more time, shorter faults or fewer targets at once"
     )]
@@ -130,7 +132,7 @@ pub enum DrawError {
 }
 
 impl ScheduleOptions {
-    /// The default options: any target, any shape, and the default pace.
+    /// Returns the default options: any target, any shape, and the default pace.
     pub fn new(faults: &[FaultKind], roles: &[Role], nodes: usize, duration: Duration) -> Self {
         ScheduleOptions {
             faults: faults.to_vec(),
@@ -141,7 +143,7 @@ impl ScheduleOptions {
         }
     }
 
-    /// The time at which all faults are healed and the quiet time begins.
+    /// Returns the time at which all faults are healed and the quiet time begins.
     pub fn end(&self) -> Duration {
         let duration = self.duration.as_millis() as u64;
         Duration::from_millis(duration.saturating_sub(self.quiet_ms()))
@@ -152,13 +154,14 @@ impl ScheduleOptions {
         self.quiet.map_or(default, |quiet| quiet.as_millis() as u64)
     }
 
-    /// The cluster first elects a leader and serves a little.
+    /// Returns the earliest start of a fault. The cluster first elects a leader and serves a
+    /// little.
     fn start_ms(&self) -> u64 {
         (self.duration.as_millis() as u64 / 10).min(CALM_MS_MAX.0)
     }
 
-    /// The length of the load in which every kind of fault has its turns, and the cluster recovers
-    /// from each.
+    /// Returns the length of a workload in which every kind of fault has its turns, and the cluster
+    /// recovers from each.
     pub fn time_for_turns(&self) -> Duration {
         let calm = self.calm_ms();
         let kinds = self.in_turns();
@@ -168,12 +171,12 @@ impl ScheduleOptions {
         Duration::from_millis(calm + turns.max(upgrades as u64) * self.whole_turn_ms())
     }
 
-    /// The time before the first fault and after the last one, in a long load.
+    /// Returns the total time before the first fault and after the last fault, in a long workload.
     pub(super) fn calm_ms(&self) -> u64 {
         CALM_MS_MAX.0 + self.quiet_ms().max(CALM_MS_MAX.1)
     }
 
-    /// Whether the user has set the interval or the length of any fault.
+    /// Returns whether the user has set the interval or the length of any fault.
     pub(super) fn has_pace(&self) -> bool {
         self.interval.is_some() || self.lasts.is_some() || !self.paces.is_empty()
     }
@@ -183,7 +186,8 @@ impl ScheduleOptions {
         own || self.lasts.is_some()
     }
 
-    /// Whether the cluster recovers slowly, and the load has a turn for each kind of fault.
+    /// Returns whether the cluster recovers slowly, and the workload has room for a turn of each
+    /// kind of fault.
     pub(super) fn has_turns(&self) -> bool {
         let room = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
         let each = room / self.in_turns().len().max(1) as u64;
@@ -191,7 +195,7 @@ impl ScheduleOptions {
         !self.has_pace() && self.whole_turn_ms().min(each) >= 6 * LASTS_MS_MIN
     }
 
-    /// A third each for the fault, the recovery and normal service.
+    /// Returns the length of a turn: a third each for the fault, the recovery and normal service.
     fn whole_turn_ms(&self) -> u64 {
         3 * self.recovery.as_millis() as u64
     }
@@ -201,7 +205,7 @@ impl ScheduleOptions {
         kinds.filter(|kind| kind.takes_turns()).collect()
     }
 
-    /// The number of turns in which a kind of fault hits every node, within limits.
+    /// Returns the number of turns in which a kind of fault hits every node, within limits.
     fn turns_of(&self, kind: FaultKind) -> u64 {
         let most = match kind.has_option(FaultOption::Shape) {
             true => self.nodes / 2,
@@ -212,6 +216,7 @@ impl ScheduleOptions {
     }
 }
 
+/// The window, mean interval and mean length for one kind of fault, all in milliseconds.
 #[derive(Clone, Copy)]
 pub(super) struct FaultPace {
     pub start: u64,
@@ -246,7 +251,8 @@ impl FaultPace {
             (None, Some(lasts)) => (default.max(2 * lasts), lasts),
             (None, None) => (default, (default / 2).min((end - start) / 2)),
         };
-        // They must not overlap, since they would hide each other.
+        // Shorten faults on traffic if there are many kinds on links. They must not overlap, since
+        // they would hide each other.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
         let lasts = match on_links.count() as u64 {
             several @ 3.. if kind.treats_traffic() && given_lasts.is_none() => {
@@ -276,7 +282,8 @@ impl FaultPace {
         })
     }
 
-    /// Draws the length of a fault: between half of the mean and one and a half times the mean.
+    /// Chooses a random length for a fault: between half of the mean and one and a half times the
+    /// mean.
     pub fn draw_lasts(&self, rng: &mut FaultRng) -> u64 {
         let drawn = rng.between(self.lasts / 2, self.lasts * 3 / 2);
         drawn.clamp(LASTS_MS_MIN, self.end - self.start)

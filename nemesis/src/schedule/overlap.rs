@@ -1,4 +1,5 @@
-//! Faults of a schedule that need the same node at the same time. The later one would have to wait.
+//! Finds faults of a schedule that need the same node at the same time. The later fault would have
+//! to wait.
 
 use std::fmt;
 
@@ -6,7 +7,7 @@ use super::services::nodes_named;
 use super::{Schedule, ScheduledFault, Seconds, Targets};
 use crate::vocabulary::{FaultKind, Node, node_name};
 
-/// Two faults that cannot both be carried out as they are written.
+/// Two faults that cannot both run as they are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultOverlap<'a> {
     earlier: &'a ScheduledFault,
@@ -43,8 +44,9 @@ impl Schedule {
 }
 
 impl ScheduledFault {
-    /// Whether this fault must wait for the heal of one that is in place, in a cluster of `nodes` nodes:
-    /// they need the same node, or the heal of one would also end the other.
+    /// Returns whether this fault must wait for the heal of `in_place`, in a cluster of `nodes`
+    /// nodes. That is so if they need the same node, or if the heal of one would also end the
+    /// other.
     pub fn conflicts_with(&self, in_place: &ScheduledFault, nodes: Node) -> bool {
         let (own, taken) = (named_nodes(self, nodes), named_nodes(in_place, nodes));
         let needs_same_node = self.fault.claims_nodes()
@@ -59,7 +61,8 @@ impl ScheduledFault {
     }
 }
 
-/// A link has one setting for each kind of fault on packets, and late answers are delayed packets.
+/// Returns the setting of a link that a fault changes. A link has one setting for each kind of
+/// fault on packets, and late responses are delayed packets.
 fn treatment(kind: FaultKind) -> FaultKind {
     match kind {
         FaultKind::LateAnswers => FaultKind::Delay,
@@ -67,11 +70,12 @@ fn treatment(kind: FaultKind) -> FaultKind {
     }
 }
 
-/// The links between nodes whose packets a fault may change, each as its sender and its receiver.
+/// Returns the links between nodes whose packets a fault may change, each as its sender and its
+/// receiver.
 fn treated_links(fault: &ScheduledFault, nodes: Node) -> Vec<(Node, Node)> {
     let pairs = (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
     match &fault.targets {
-        // Each cut has a heal of its own.
+        // Cuts are left out, because each has a heal of its own.
         Targets::Edge(edge) if fault.fault != FaultKind::ClientCut => {
             let (callers, callees) = edge.ends().unwrap_or_default();
             let is_answer =
@@ -97,7 +101,8 @@ fn named_nodes(fault: &ScheduledFault, nodes: Node) -> Vec<Node> {
     }
 }
 
-/// The power can fail while a disk returns errors.
+/// Returns whether two faults may hit one node together. Only the power can fail while a disk
+/// returns errors.
 fn can_share_nodes(earlier: FaultKind, later: FaultKind) -> bool {
     earlier == FaultKind::DiskError && later == FaultKind::PowerLoss
 }
@@ -125,7 +130,7 @@ mod tests {
 
     use super::*;
 
-    /// The overlap of this fault with a pause of n1 and n2 from 1 s to 3 s.
+    /// Returns the overlap of this fault with a pause of n1 and n2 from 1 s to 3 s.
     fn overlap_with_pause(fault: &str) -> Option<String> {
         let pause = r#"{"at":"1s","for":"2s","fault":"pause","targets":["n1","n2"]}"#;
         let text = format!(r#"{{"faults": [{{"for":"1s",{fault}}}, {pause}]}}"#);

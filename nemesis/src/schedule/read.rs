@@ -20,7 +20,7 @@ pub enum ScheduleError {
     /// The file could not be read.
     #[error("cannot read the schedule {}", path.display())]
     Io {
-        /// The file.
+        /// The schedule's file.
         path: PathBuf,
         /// The error of the operating system.
         source: io::Error,
@@ -28,18 +28,19 @@ pub enum ScheduleError {
     /// The file is not a schedule for this cluster.
     #[error("{}:{line}:{column}: {expected}", path.display())]
     Malformed {
-        /// The file.
+        /// The schedule's file.
         path: PathBuf,
         /// The line, from 1.
         line: usize,
         /// The column, from 1.
         column: usize,
-        /// What was expected, and what was found.
+        /// A message that says what was expected, and what was found.
         expected: String,
     },
 }
 
-/// Each fault is parsed by itself.
+/// The outer structure of a schedule's file. The faults stay unparsed, so that each can be parsed
+/// by itself.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ScheduleFile<'a> {
@@ -80,8 +81,10 @@ impl<'a> ScheduleSource<'a> {
         })
     }
 
-    /// Counting lines is slow, so only errors do it.
+    /// Returns the line and column at which a part begins. Counting lines is slow, so call this
+    /// only for errors.
     fn start_of(&self, part: &RawValue) -> (usize, usize) {
+        // The part borrows from the text, so the distance between the pointers is its offset.
         let offset = part.get().as_ptr() as usize - self.text.as_ptr() as usize;
         line_and_column(self.text, offset)
     }
@@ -136,6 +139,7 @@ impl Schedule {
     }
 }
 
+/// Converts the position of an error within a part to a position in the whole file.
 fn position((line, column): (usize, usize), error: &serde_json::Error) -> (usize, usize) {
     match error.line() {
         0 | 1 => (line, column + error.column().saturating_sub(1)),
@@ -143,6 +147,7 @@ fn position((line, column): (usize, usize), error: &serde_json::Error) -> (usize
     }
 }
 
+/// Rewords an error of serde: drops its position, and makes it begin with "expected".
 fn explain(what: &str, error: &serde_json::Error) -> String {
     let whole = error.to_string();
     let (message, _) = whole.rsplit_once(" at line ").unwrap_or((&whole, ""));

@@ -13,7 +13,7 @@ use tribunal_adapter::stack::StackService;
 use super::{ScheduledFault, Targets};
 use crate::vocabulary::{Node, Role, ServiceEdge, Shape};
 
-/// The nodes of a service, or the node with this name.
+/// Returns the nodes of a service, or the node with this name.
 pub(crate) fn nodes_named(name: &str) -> Result<Vec<Node>, String> {
     match declared_stack() {
         Some(stack) => stack.lasting_nodes(name),
@@ -37,7 +37,8 @@ pub(super) fn parse_targets(word: &str) -> Result<Targets, String> {
 }
 
 impl ServiceEdge {
-    /// The nodes that call, and those that answer. An error if the system has no such edge.
+    /// Returns the nodes that call, and the nodes that respond. Fails if the system has no such
+    /// edge.
     pub fn ends(&self) -> Result<(Vec<Node>, Vec<Node>), String> {
         let (callers, callees) = (nodes_named(&self.caller)?, nodes_named(&self.callee)?);
         if callers.iter().any(|node| callees.contains(node)) {
@@ -51,8 +52,9 @@ impl ServiceEdge {
 }
 
 impl ScheduledFault {
-    /// This fault as one service sees it, whose nodes then count from 1. `None` if it leaves the
-    /// service alone. A fault on an edge is one on the end that answers.
+    /// Returns this fault as one service sees it, whose nodes then count from 1. `None` if the
+    /// fault does not touch the service. A fault on an edge counts as a fault on the end that
+    /// responds.
     pub fn within(&self, service: &StackService) -> Option<ScheduledFault> {
         if service.own_name().is_none() {
             return Some(self.clone());
@@ -72,7 +74,8 @@ impl ScheduledFault {
             Targets::LeaderOf(_) | Targets::RollingOf(_) => return None,
         };
 
-        // The named side is cut off from all other services, even if it has most nodes of this one.
+        // Drop the shape, because the named side is cut off from all other services, even if it has
+        // most nodes of this service.
         let shape = self.shape.filter(|shape| *shape == Shape::Bridge);
         Some(ScheduledFault {
             targets,

@@ -20,7 +20,7 @@ pub enum ClockChange {
 impl ClockChange {
     const MOST_MS: u64 = 14 * 24 * 3_600_000;
 
-    /// The largest error of the clock after this time.
+    /// Returns the largest error of the clock within the time `lasts`.
     pub fn farthest(self, lasts: Duration) -> Duration {
         match self {
             ClockChange::Jump(ms) => Duration::from_millis(ms.unsigned_abs()),

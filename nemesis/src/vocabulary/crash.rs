@@ -1,4 +1,5 @@
-//! The output after which a node ends itself.
+//! The outputs at which the `crash-at` fault makes a node end itself. An *output* is a message, a
+//! response or a write to the node's disk (a *persist*).
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,11 +13,11 @@ words! {
     CrashAfter, "an output", {
         /// A message to another node.
         Send = "send",
-        /// An answer to a client whose request took effect.
+        /// A response to a client whose request took effect.
         Answer = "answer",
         /// A message that overtakes an earlier persist.
         EarlySend = "early-send",
-        /// An answer that overtakes an earlier persist.
+        /// A response that overtakes an earlier persist.
         EarlyAnswer = "early-answer",
         /// A persist that is durable. Outputs that wait for it have not left yet.
         Persist = "persist",
@@ -27,12 +28,13 @@ words! {
 }
 
 impl CrashAfter {
-    /// Whether the output overtakes an earlier persist.
+    /// Returns whether the output overtakes an earlier persist.
     pub fn is_early(self) -> bool {
         matches!(self, CrashAfter::EarlySend | CrashAfter::EarlyAnswer)
     }
 
-    /// Whether such outputs are messages or records, whose kind can be chosen. `None` for answers.
+    /// Returns whether such outputs are messages or records, whose kind can be chosen. `None` for
+    /// responses.
     pub fn is_a(self) -> Option<Carrier> {
         match self {
             CrashAfter::Send | CrashAfter::EarlySend => Some(Carrier::Message),
@@ -91,14 +93,14 @@ impl FromStr for CrashOutput {
 /// `persist#3`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct CrashChoice {
-    /// The output.
+    /// The kind of output.
     pub output: CrashOutput,
     /// The number of the output, from 1; random if not given.
     pub ordinal: Option<u64>,
 }
 
 impl CrashChoice {
-    /// Every kind of output, without restrictions.
+    /// Returns every kind of output, without restrictions.
     pub fn any() -> Vec<CrashChoice> {
         let choice = |&after| CrashChoice {
             output: CrashOutput { after, of: None },
@@ -143,7 +145,7 @@ as_typed!(CrashOutput, CrashChoice);
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CrashPlace {
-    /// The output.
+    /// The kind of output.
     pub after: CrashOutput,
     /// The number of the output, from 1, counted from the request to the node.
     pub ordinal: u64,

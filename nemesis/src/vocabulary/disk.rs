@@ -31,9 +31,9 @@ words! {
 words! {
     /// Damage to a file.
     Damage, "a damage", {
-        /// Some of its bits are flipped.
+        /// Some bits of the file are flipped.
         Flip = "flip",
-        /// Its end is cut off.
+        /// The end of the file is cut off.
         Cut = "cut",
         /// The file is deleted.
         Delete = "delete",

@@ -66,8 +66,8 @@ macro_rules! as_typed {
     )+ };
 }
 
-/// Declares an enum with one word per variant, and after `and` a variant for run-time words. The constants
-/// after `with` are built-in values of that variant.
+/// Declares an enum with one word per variant. After `and` comes a variant for words that are only
+/// known at run time. The constants after `with` are built-in values of that variant.
 macro_rules! words {
     (
         $(#[$about:meta])* $name:ident, $what:literal, { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }
@@ -81,7 +81,7 @@ macro_rules! words {
             /// All built-in words, in the order of lists.
             pub const ALL: &'static [$name] = &[$($name::$variant,)+ $($($name::$later,)*)?];
 
-            /// The word.
+            /// Returns the word as users write it.
             pub const fn name(self) -> &'static str {
                 match self { $($name::$variant => $word,)+ $($name::$found_out(word) => word.name(),)? }
             }
@@ -112,7 +112,7 @@ macro_rules! words {
 
 pub(crate) use words;
 
-// They use the macro above.
+// These modules come after the macro above, because they use it.
 mod clock;
 mod crash;
 mod disk;

@@ -1,4 +1,5 @@
-//! The events at a node that a fault can be aimed at: calls on its files, and lines of its logs.
+//! The events at a node that can be the trigger point of a fault: calls on its files, and lines of
+//! its logs.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -24,12 +25,12 @@ words! {
 }
 
 impl FileAction {
-    /// Whether it changes the names in a folder, and not the data in a file.
+    /// Returns whether the action changes the names in a folder, and not the data in a file.
     pub fn changes_names(self) -> bool {
         matches!(self, Self::Create | Self::Rename | Self::Delete)
     }
 
-    /// The action as a noun, with its files if they are given: `write to wal/*`.
+    /// Returns the action as a noun, with its files if they are given: `write to wal/*`.
     pub fn describe(self, files: Option<&str>) -> String {
         let (noun, preposition) = match self {
             Self::Create => ("creation", "of"),
@@ -48,8 +49,8 @@ impl FileAction {
     }
 }
 
-/// Begins a `file` in which each `*` stands only for a number or an id: `kind:wal/*` selects `wal/0017`,
-/// but neither `wal/tmp.17` nor `wal/old/0017`.
+/// The prefix of a `file` pattern in which each `*` matches only a number or an id: `kind:wal/*`
+/// selects `wal/0017`, but neither `wal/tmp.17` nor `wal/old/0017`.
 pub const FILE_KIND_PREFIX: &str = "kind:";
 
 /// A regular expression for a part of a log line.
@@ -60,12 +61,12 @@ pub struct LogPattern(&'static str);
 static PATTERNS: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
 
 impl LogPattern {
-    /// The expression as it was written.
+    /// Returns the expression as it was written.
     pub fn as_str(self) -> &'static str {
         self.0
     }
 
-    /// The expression, ready to be matched.
+    /// Compiles the expression, so that it can be matched.
     pub fn compile(self) -> Pattern {
         Pattern::new(self.0).expect("it was compiled when it was parsed")
     }

@@ -11,15 +11,16 @@ use crate::faults::LaterFault;
 /// heal it. The name must be declared before it can be parsed.
 ///
 /// [`FaultKind`] is exhaustive, so it can get no new variant. A newer built-in fault, such as
-/// [`FaultKind::HELD_LINKS`], is therefore one of these too.
+/// [`FaultKind::HELD_LINKS`], is therefore an `OwnFault` too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OwnFault(pub(crate) &'static str, pub(crate) Option<LaterFault>);
 
 /// All declared names. They are leaked, since there are few and each is stored once.
 static DECLARED: Mutex<BTreeSet<&'static str>> = Mutex::new(BTreeSet::new());
 
-/// The built-in faults that are older than manifests. This list never grows: a manifest may already
-/// have the name of a newer fault for one of its own, which then wins.
+/// The built-in faults that are older than manifests, whose names no manifest may use. This list
+/// never grows: a manifest may already use the name of a newer fault for a fault of its own, which
+/// then wins.
 const RESERVED: &[FaultKind] = &[
     FaultKind::Kill,
     FaultKind::Pause,
@@ -59,7 +60,7 @@ impl OwnFault {
         declared.get(name).map(|name| OwnFault(name, None))
     }
 
-    /// The name.
+    /// Returns the name of the fault.
     pub const fn name(self) -> &'static str {
         self.0
     }

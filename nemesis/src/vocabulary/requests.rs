@@ -3,7 +3,8 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The switch searches this many bytes again with each packet.
+/// The maximum length of a pattern. The virtual network searches up to this many bytes again with
+/// each packet.
 const PATTERN_BYTES_MAX: usize = 1024;
 
 /// Bytes that a request contains. Written as text, with `\xNN` for any byte and `\\` for a backslash.
@@ -15,21 +16,21 @@ as_typed!(BytePattern);
 /// The requests whose responses a fault hits; by default, all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RequestFilter {
-    /// Only those that contain these bytes.
+    /// The bytes that a request must contain, if given.
     pub to: Option<BytePattern>,
-    /// Only so many.
+    /// The maximum number of responses to hit, if given.
     pub times: Option<u64>,
 }
 
 impl RequestFilter {
-    /// Whether it leaves out any request.
+    /// Returns whether the filter leaves out any request.
     pub fn is_selective(&self) -> bool {
         self.to.is_some() || self.times.is_some()
     }
 }
 
 impl BytePattern {
-    /// The bytes. There is at least one.
+    /// Returns the bytes of the pattern. There is at least one.
     pub fn bytes(&self) -> &[u8] {
         &self.0
     }

@@ -3,23 +3,23 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// The way from those who connect to those who answer. Written as `app->db`. Each end is a service
-/// or one of its nodes.
+/// The connections from a caller to the service that responds. Written as `app->db`. Each end is a
+/// service or one of its nodes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServiceEdge {
     /// The end that opens the connections.
     pub caller: String,
-    /// The end that accepts them.
+    /// The end that accepts the connections.
     pub callee: String,
 }
 
 as_typed!(ServiceEdge);
 
 impl ServiceEdge {
-    /// What stands between the two ends.
+    /// The separator between the two ends.
     pub const ARROW: &str = "->";
 
-    /// The edge between these ends.
+    /// Creates the edge between these ends.
     pub fn new(caller: impl Into<String>, callee: impl Into<String>) -> ServiceEdge {
         ServiceEdge {
             caller: caller.into(),

@@ -18,13 +18,14 @@ pub enum Strength {
 }
 
 impl Strength {
-    /// The number without its unit.
+    /// Returns the number without its unit.
     pub fn number(self) -> u32 {
         match self {
             Strength::Late(number) | Strength::Percent(number) | Strength::Speed(number) => number,
         }
     }
 
+    /// Returns a strength with the same unit and this number.
     pub(crate) fn with(self, number: u32) -> Strength {
         match self {
             Strength::Late(_) => Strength::Late(number),

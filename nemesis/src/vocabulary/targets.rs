@@ -6,11 +6,11 @@ words! {
     Role, "a role", {
         /// The leader; if there are several, the one with the highest epoch.
         Leader = "leader",
-        /// A node that coordinates an open transaction; if there are several, the one with the
-        /// most.
+        /// A node that coordinates an open transaction; if there are several, the node with the
+        /// most such transactions.
         Coordinator = "coordinator",
         /// A node that has prepared a transaction and does not know its outcome; if there are
-        /// several, the one with the most.
+        /// several, the node with the most such transactions.
         Prepared = "prepared",
     }
 }
@@ -20,7 +20,7 @@ impl Role {
         Role::ALL.iter().copied().find(|role| role.name() == name)
     }
 
-    /// Whether the needed role, if any, is one of the `known` ones.
+    /// Returns whether the needed role, if any, is among the `known` roles.
     pub fn is_had(needed: Option<Role>, known: &[Role]) -> bool {
         needed.is_none_or(|role| known.contains(&role))
     }
@@ -73,7 +73,7 @@ words! {
         /// names.
         Bridge = "bridge",
         /// The nodes form a ring in the order of their names, and each reaches only enough
-        /// neighbours for a majority. No two see the same one.
+        /// neighbours for a majority. No two nodes see the same majority.
         MajoritiesRing = "majorities-ring",
         /// Only the links that a schedule lists.
         Links = "links",
@@ -85,11 +85,12 @@ words! {
     Cut, "a cut", {
         /// Nothing passes. Data waits, and is delivered after the heal.
         Hold = "hold",
-        /// Connections are reset, and so are new ones.
+        /// Existing and new connections are reset.
         Reset = "reset",
-        /// The others do not hear one side. Its acknowledgements pass, so it still hears them.
+        /// The other nodes receive no data from the named side. Its acknowledgements pass, so it
+        /// still receives their data.
         Mute = "mute",
-        /// One side does not hear the others, which still hear it.
+        /// The named side receives no data from the other nodes, which still receive its data.
         Deaf = "deaf",
         /// No packet leaves one side. TCP soon stops in the other direction, too.
         Out = "out",
@@ -105,7 +106,7 @@ impl Cut {
     #[doc(hidden)] // former name
     pub const USUAL: &'static [Cut] = Cut::DEFAULT;
 
-    /// Whether links from the named side are cut, and whether links to it are.
+    /// Returns whether links from the named side are cut, and whether links to it are.
     pub fn ways(self) -> (bool, bool) {
         match self {
             Cut::Hold | Cut::Reset => (true, true),
@@ -116,7 +117,7 @@ impl Cut {
 }
 
 impl Shape {
-    /// The shapes that are drawn unless others are asked for.
+    /// The shapes that random schedules use unless others are asked for.
     pub const DEFAULT: &'static [Shape] = &[
         Shape::IsolateOne,
         Shape::IsolateLeader,
@@ -126,18 +127,18 @@ impl Shape {
         Shape::Bridge,
     ];
 
-    /// Whether it has two sides, one of which is its targets.
+    /// Returns whether the shape has two sides, one of which is the fault's targets.
     pub fn has_sides(self) -> bool {
         !matches!(self, Shape::Bridge | Shape::MajoritiesRing | Shape::Links)
     }
 
-    /// The role that determines the node on one side, if there is one.
+    /// Returns the role that determines the isolated node, if the shape has such a role.
     pub fn role(self) -> Option<Role> {
         Role::named(self.name().strip_prefix("isolate-")?)
     }
 
-    /// The possible sizes of the smaller side, or `None` if there are too few nodes or it cannot be
-    /// drawn. A ring has all nodes.
+    /// Returns the possible sizes of the smaller side, or `None` if there are too few nodes or the
+    /// shape cannot be generated. A ring has all nodes.
     pub fn side_sizes(self, nodes: usize) -> Option<std::ops::RangeInclusive<usize>> {
         match self {
             Shape::IsolateOne | Shape::IsolateLeader | Shape::IsolateCoordinator if nodes >= 2 => {
@@ -164,12 +165,12 @@ impl Target {
         Target::All,
     ];
 
-    /// The role that determines the node, if there is one.
+    /// Returns the role that determines the node, if the target is a role.
     pub fn role(self) -> Option<Role> {
         Role::named(self.name())
     }
 
-    /// The possible numbers of nodes that are hit, or `None` if there are too few nodes.
+    /// Returns the possible numbers of nodes that are hit, or `None` if there are too few nodes.
     pub fn sizes(self, nodes: usize) -> Option<std::ops::RangeInclusive<usize>> {
         match self {
             Target::One | Target::Leader | Target::Coordinator | Target::Prepared if nodes >= 1 => {

@@ -32,7 +32,7 @@ fn service(name: &str, networks: &[&str], volumes: &[&str]) -> ContainerService 
     service
 }
 
-/// A node called `job` runs once.
+/// Lays out a run with these services and nodes. A node called `job` runs once.
 fn lay_out(services: Vec<ContainerService>, nodes: &[&str]) -> Result<RunLayout, String> {
     let node = |(name, number): (&&str, u8)| {
         let (service, position) = name.split_once('-').unwrap_or((name, "1"));

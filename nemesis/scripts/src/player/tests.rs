@@ -1,4 +1,4 @@
-//! The player on the paused clock, against a cluster without processes.
+//! Tests the player on a paused clock, against a cluster without processes.
 
 mod fake_stage;
 mod grammar;

@@ -9,10 +9,10 @@ const LIMIT: Duration = Duration::from_secs(120);
 const OUT: Link = Link { from: 1, to: 2 };
 const BACK: Link = Link { from: 2, to: 1 };
 
-/// Two nodes that echo what they are sent, and the links between them.
+/// Two nodes that echo the data that they receive, and the links between them.
 struct Pair {
     links: Links,
-    /// A node took a connection.
+    /// Receives a node's number each time it accepts a connection.
     accepted: mpsc::UnboundedReceiver<Node>,
     _nodes: JoinSet<()>,
 }
@@ -52,7 +52,7 @@ impl Pair {
             .unwrap()
     }
 
-    /// A connection through the link that was seen to work.
+    /// Opens a connection through the link, and checks that it works.
     async fn connected(&mut self, link: Link) -> TcpStream {
         let mut stream = self.dial(link).await;
         assert_eq!(ask(&mut stream, "hello").await.unwrap(), "hello");
@@ -76,7 +76,7 @@ impl Pair {
     }
 }
 
-/// Sends a text and reads as much back.
+/// Sends a text, and reads back the same number of bytes.
 async fn ask(stream: &mut TcpStream, text: &str) -> io::Result<String> {
     stream.write_all(text.as_bytes()).await?;
     read(stream, text.len()).await
@@ -235,9 +235,9 @@ async fn the_end_of_a_stream_waits_behind_a_hold_too() {
 
 #[tokio::test]
 async fn a_heal_is_about_the_link_and_not_about_the_node_at_its_end() {
-    // It takes connections and never reads.
+    // This listener accepts connections and never reads.
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    // Nobody listens there, and no other test gets the port.
+    // Nothing listens on this port, and no other test gets it.
     let gone = crate::ports::lease(1).unwrap();
     let addresses = [(1, gone[0].address()), (2, silent.local_addr().unwrap())];
     let links = Links::open(&BTreeMap::from(addresses)).await.unwrap();
@@ -249,7 +249,7 @@ async fn a_heal_is_about_the_link_and_not_about_the_node_at_its_end() {
         let block = vec![7; 64 * 1024];
         while stream.write_all(&block).await.is_ok() {}
     });
-    // Until the kernel takes no more for a node that does not read.
+    // Repeat until the kernel takes no more data for the node that does not read.
     loop {
         links.cut(OUT, Cut::Hold).unwrap();
         while links.counters(OUT).bytes_held_now == 0 {
@@ -377,7 +377,7 @@ async fn single_messages_are_lost_repeated_or_held_and_all_are_kept() {
 
     links.treat(OUT, FaultKind::Loss, all).unwrap();
     sender.write_all(b"{\"one\":1}\n").await.unwrap();
-    // The link has judged a message once it is in the journal.
+    // The link has decided a message's fate once the message is in the journal.
     until(|| !kept().is_empty()).await;
     links.treat(OUT, FaultKind::Loss, None).unwrap();
     links.treat(OUT, FaultKind::Duplicate, all).unwrap();

@@ -5,13 +5,16 @@ use std::collections::BTreeSet;
 use crate::schedule::Targets;
 use crate::vocabulary::Node;
 
+/// Tracks the nodes that one kind of fault has yet to hit. A *round* ends when every node has been
+/// hit.
 pub(super) struct NodeCoverage {
     nodes: Node,
-    /// The most nodes that a fault hits if it leaves a majority alone.
+    /// The maximum number of nodes that one fault can hit without touching a majority.
     most: usize,
     /// The nodes that were not hit in this round.
     missed: BTreeSet<Node>,
-    /// Whether later faults must hit the rest: in the first round, if there is time.
+    /// True if later faults must hit the remaining nodes. That holds only in the first round, and
+    /// if there is time.
     must_complete: bool,
     pub faults_left: usize,
 }
@@ -34,8 +37,9 @@ impl NodeCoverage {
         self.must_complete &= count > 1;
     }
 
-    /// How many nodes the next fault must hit for the first time.
+    /// Returns the number of nodes that the next fault must hit for the first time.
     pub fn least(&self) -> usize {
+        // The next fault must take the nodes that the later faults cannot cover.
         let later = self.most * self.faults_left.saturating_sub(1);
         match self.must_complete {
             true => self.missed.len().saturating_sub(later),
@@ -43,7 +47,7 @@ impl NodeCoverage {
         }
     }
 
-    /// Divides nodes into those that were not hit in this round, and the others.
+    /// Divides nodes into the nodes that were not hit in this round, and the others.
     pub fn split(&self, nodes: Vec<Node>) -> (Vec<Node>, Vec<Node>) {
         let is_missed = |node: &Node| self.missed.contains(node);
         nodes.into_iter().partition(is_missed)

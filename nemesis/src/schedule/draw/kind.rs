@@ -1,8 +1,9 @@
-//! Draws the nodes and options of the faults of one kind at one place.
+//! Chooses the nodes and options of the faults of one kind at one *place*: a cluster, a service, or
+//! an edge between services.
 //!
-//! A fault hits every node once before it hits one again. The sure fault takes all nodes, one after
-//! the other, if it can. Otherwise the first faults together take all, unless the budget or the time
-//! does not allow it.
+//! A kind of fault hits every node once before it hits any node again. The *sure* fault, which
+//! every schedule must contain, takes all nodes one after the other if it can. Otherwise the first
+//! faults together take all nodes, unless the budget or the time does not allow it.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -16,18 +17,19 @@ use crate::schedule::options::{DrawError, FaultPace, LASTS_MS_MIN, ScheduleOptio
 use crate::schedule::{ScheduledFault, Targets};
 use crate::vocabulary::{Cut, FaultKind, Node, Role, Shape, Target};
 
-/// The shortest fault on packets if time is scarce.
+/// The minimum length of a fault on packets if time is scarce.
 const PACKETS_MS_MIN: u64 = 700;
 
+/// The number of random choices of targets that are tried for a slot.
 const TRIES: usize = 8;
 
-/// The time for each node of a fault that takes one after the other.
+/// The time for each node of a rolling fault.
 const ROLLING_MS: u64 = 500;
 
-/// The most kinds of faults on nodes that each hit every node.
+/// The maximum number of kinds of faults on nodes for which each kind still hits every node.
 const KINDS_FOR_ALL: usize = 3;
 
-/// Whom a fault hits: some nodes, or those on one side of a partition.
+/// The way in which a fault selects its targets: some nodes, or one side of a partition.
 #[derive(Clone, Copy)]
 enum HitKind {
     Nodes(Target),
@@ -35,7 +37,7 @@ enum HitKind {
 }
 
 impl HitKind {
-    /// Everything that was asked for, or that the system supports.
+    /// Returns the choices that the user asked for, or else all that the system supports.
     fn allowed(fault: FaultKind, options: &ScheduleOptions) -> Vec<HitKind> {
         let hits = |shapes: &[Shape], targets: &[Target]| -> Vec<HitKind> {
             match fault.has_option(FaultOption::Shape) {
@@ -73,14 +75,14 @@ impl HitKind {
         }
     }
 
-    /// The maximum number of nodes that it may name.
+    /// Returns the maximum number of nodes that this choice may name.
     fn most_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
         let sizes = self.sizes(options);
         let most = sizes.map_or(0, |sizes| *sizes.end());
         most.min(options.budget.of(fault))
     }
 
-    /// The minimum number of nodes that the others must do without.
+    /// Returns the minimum number of nodes that this choice takes away from the cluster.
     fn least_nodes(self, fault: FaultKind, options: &ScheduleOptions) -> usize {
         match self {
             HitKind::Nodes(target) => options.budget.least(fault, target, options.nodes),
@@ -89,7 +91,8 @@ impl HitKind {
         }
     }
 
-    /// Whether it names the nodes that the others must do without. The bridge keeps its links.
+    /// Returns whether this choice names the nodes that it takes away. A bridge does not, because
+    /// the named node keeps its links.
     fn is_by_name(self) -> bool {
         self.role().is_none() && !matches!(self, HitKind::Side(shape) if !shape.has_sides())
     }
@@ -98,7 +101,8 @@ impl HitKind {
         matches!(self, HitKind::Nodes(Target::Rolling))
     }
 
-    /// Prefers roles, on which most guarantees depend. Rarely hits all, which stops all service.
+    /// Returns the relative chance of this choice. Roles are likeliest, because most guarantees
+    /// depend on them. All nodes are rare, because that stops all service.
     fn weight(self) -> u64 {
         match self {
             _ if self.role().is_some() => 4,
@@ -110,12 +114,13 @@ impl HitKind {
     }
 }
 
+/// The state for generating the faults of one kind at one place.
 pub(super) struct KindDraw<'a> {
     pub place: &'a Place<'a>,
     pub fault: FaultKind,
     pub rng: FaultRng,
     choices: Vec<HitKind>,
-    /// The nodes that it may hit.
+    /// The nodes that the faults may hit.
     pub nodes: Vec<Node>,
     pub coverage: NodeCoverage,
     pub pace: FaultPace,
@@ -157,7 +162,8 @@ impl<'a> KindDraw<'a> {
         })
     }
 
-    /// The ways to choose targets that the options, the cluster's size and the budget allow.
+    /// Returns the ways to choose targets that the options, the cluster's size and the budget
+    /// allow.
     fn possible_hits(
         fault: FaultKind,
         options: &ScheduleOptions,
@@ -189,7 +195,8 @@ impl<'a> KindDraw<'a> {
             });
         }
 
-        // Whoever sets a length wants nodes to be away for that long.
+        // A user who sets a length wants nodes to be away for that long, which a rolling fault
+        // would not do.
         let may_roll = may_roll && !options.has_length(fault);
         if !may_roll && choices.iter().any(|hit| !hit.is_rolling()) {
             choices.retain(|hit| !hit.is_rolling());
@@ -202,9 +209,12 @@ impl<'a> KindDraw<'a> {
         let nodes = options.nodes;
         let by_name = choices.iter().filter(|hit| hit.is_by_name());
         let sizes = by_name.map(|hit| hit.most_nodes(fault, options));
+        // Count only the sizes that leave at least half of the nodes up, or one node in a tiny
+        // cluster.
         let spares = sizes.filter(|size| 2 * size <= nodes.max(2));
 
-        // With more kinds or places, there is no room for every node, and roles would never be drawn.
+        // With more kinds or places, there is no room for every node, and roles would never be
+        // chosen.
         let must_complete = match fault.info().strikes {
             _ if !place.allows_overlap() => false,
             // Moving faults of a given length would make more of them overlap.
@@ -230,26 +240,29 @@ impl<'a> KindDraw<'a> {
         }
     }
 
-    /// Finds targets for a slot, if any are free at its time.
+    /// Finds targets for a slot, if any are free at its time. Returns whether the fault was placed.
     pub fn try_slot(&mut self, slot: TimeSlot, placed: &mut Placement<'a>) -> bool {
+        // A sure fault first tries to roll through all nodes.
         let rolling = self.rolling().filter(|_| slot.sure);
         let mut tries = rolling.into_iter().map(Some).chain([None; TRIES]);
         tries.any(|hit| self.try_at(slot, hit, placed))
     }
 
-    /// Moves a fault, and shortens it, until it fits: if it is sure, or needed to hit every node.
+    /// Moves and shortens a fault until it fits. Does so only if the fault is sure, or is needed to
+    /// hit every node.
     pub fn find_room(&mut self, slot: TimeSlot, placed: &mut Placement<'a>) -> bool {
         let is_needed = !self.takes_turns && self.fault.claims_nodes() && self.coverage.least() > 0;
         if !slot.sure && !is_needed {
             return false;
         }
 
-        // Too few packets pass in the shortest time.
+        // Too few packets pass in the shortest time, so try a longer time first for faults on
+        // traffic.
         let shorter = match self.fault.treats_traffic() {
             true => slot.lasts.min(PACKETS_MS_MIN),
             false => LASTS_MS_MIN,
         };
-        // The draw fails without a sure fault, so its search is finer.
+        // The schedule fails without a sure fault, so search in finer steps for that.
         let step = if slot.sure { 50 } else { 300 };
         let lengths = [slot.lasts, shorter, LASTS_MS_MIN];
         lengths.into_iter().any(|lasts| {
@@ -258,6 +271,8 @@ impl<'a> KindDraw<'a> {
         })
     }
 
+    /// Chooses targets and options for a slot, and places the fault if it fits. Returns whether it
+    /// did.
     fn try_at(&mut self, slot: TimeSlot, hit: Option<HitKind>, placed: &mut Placement<'a>) -> bool {
         if placed.excludes(self, slot) {
             return false;
@@ -288,7 +303,8 @@ impl<'a> KindDraw<'a> {
         true
     }
 
-    /// A sure fault avoids roles if it can name its nodes, and so does one that must hit some.
+    /// Chooses a way to select targets. A sure fault avoids roles if it can name its nodes, and so
+    /// does a fault that must hit nodes that were missed.
     fn draw_hit(&mut self, sure: bool) -> HitKind {
         let by_name = self.choices.iter().filter(|hit| hit.is_by_name());
         let most = |hit: &HitKind| hit.most_nodes(self.fault, &self.place.options);
@@ -318,7 +334,7 @@ impl<'a> KindDraw<'a> {
         has_one.then(|| cuts[self.rng.weighted(cuts.iter().map(weigh))])
     }
 
-    /// Draws nodes among those that are free, if there are enough.
+    /// Chooses nodes among the free nodes, if there are enough.
     fn draw_nodes(&mut self, hit: HitKind, slot: TimeSlot, placed: &Placement) -> Option<Targets> {
         let nodes = self.place.options.nodes;
         let sizes = hit.sizes(&self.place.options)?;
@@ -363,7 +379,7 @@ impl<'a> KindDraw<'a> {
     }
 }
 
-/// A random node, and those after it.
+/// Chooses the nodes that may be damaged: a random node, and the nodes after it.
 fn draw_damaged_nodes(rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
     let first = rng.between(1, options.nodes as u64) as usize;
     let all = (1..=options.nodes as Node).cycle().skip(first - 1);

@@ -1,7 +1,8 @@
-//! A place for faults: a single cluster, a service, or an edge between two services.
+//! A *place* is a part of the system for which random faults are generated: a single cluster, a
+//! service, or an edge between two services.
 //!
-//! Within a service, a fault gets its nodes and options as in a system of that service alone, by
-//! the service's own contract. Two faults never hit one service at the same time.
+//! Within a service, a fault gets its nodes and options as if that service were the whole system,
+//! by the service's own contract. Two faults never hit one service at the same time.
 
 use super::stack::{EdgeOptions, ServiceOptions};
 use crate::fault::ExitEffect;
@@ -11,13 +12,15 @@ use crate::vocabulary::FaultKind;
 
 #[derive(Default)]
 pub(super) struct Place<'a> {
-    /// Empty for a single cluster.
+    /// The name of the service or edge. Empty for a single cluster.
     pub name: String,
     /// The options for a system of only this place, whose nodes count from 1.
     pub options: ScheduleOptions,
-    /// The services that a fault here has to itself: its own, or the caller and the callee.
+    /// The services that a fault here has to itself: the place's own service, or the caller and the
+    /// callee.
     pub claims: &'a [String],
-    /// Whether the user limits the nodes of all places together. A single fault keeps to that.
+    /// True if the user limits the nodes of all places together. Faults that take nodes away then
+    /// do not overlap, so that each can keep to the limit.
     pub has_shared_limit: bool,
     pub service: Option<&'a ServiceOptions>,
     pub edge: Option<&'a EdgeOptions>,
@@ -31,19 +34,21 @@ impl Place<'_> {
         }
     }
 
-    /// Whether it can have several faults at the same time.
+    /// Returns whether the place can have several faults at the same time, which only a single
+    /// cluster can.
     pub fn allows_overlap(&self) -> bool {
         self.claims.is_empty()
     }
 
-    /// The time in which nodes recover from a fault, unless faults take turns.
+    /// Returns the time that nodes get to recover from a fault, unless faults take turns.
     pub fn guard_ms(&self) -> u64 {
-        // Room is scarcer where faults cannot overlap, and in a short load.
+        // Room is scarcer where faults cannot overlap, and in a short workload.
         let most = if self.allows_overlap() { 500 } else { 300 };
         (self.options.duration.as_millis() as u64 / 20).min(most)
     }
 
-    /// Whether a fault here must not overlap one at the `other` place, whichever nodes they take.
+    /// Returns whether a fault here must not overlap the fault `theirs` at the `other` place,
+    /// whichever nodes they take.
     pub fn excludes(&self, fault: FaultKind, other: &Place, theirs: FaultKind) -> bool {
         if self.name == other.name {
             return !self.allows_overlap();
@@ -54,7 +59,7 @@ impl Place<'_> {
             || other.needs(theirs, self, fault)
     }
 
-    /// Whether a fault here needs a service that the one at the `other` place hits.
+    /// Returns whether a fault here needs a service that the fault at the `other` place hits.
     fn needs(&self, fault: FaultKind, other: &Place, theirs: FaultKind) -> bool {
         let is_hit = |service: &String| other.claims.contains(service);
         let may_restart = fault.info().ends != ExitEffect::Never;
@@ -68,10 +73,11 @@ impl Place<'_> {
             || may_restart && starts_after.any(is_hit)
     }
 
-    /// Converts the targets of a fault within this place to those among all nodes.
+    /// Converts the targets of a fault from this place's own numbering to that of the whole system.
     pub fn targets_in_system(&self, fault: &ScheduledFault, rng: &mut FaultRng) -> Targets {
         if let Some(EdgeOptions { edge, callers, .. }) = self.edge {
-            // One node that is cut off can fall behind the others. Lost answers need many requests.
+            // Half of the time, hit only one caller, which can then fall behind the others. Lost
+            // responses need many requests, so they always hit all callers.
             let mut edge = edge.clone();
             if fault.fault != FaultKind::LostAnswers && callers.len() > 1 && rng.below(2) == 0 {
                 edge.caller = rng.one_of(callers);

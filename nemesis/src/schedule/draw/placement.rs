@@ -1,4 +1,5 @@
-//! The faults that have their times and targets, and the rules for adding another one.
+//! Holds the faults of a schedule that already have their times and targets, and decides whether
+//! another fault fits.
 //!
 //! Faults at one place never kill and pause the same node. No node is taken away during damage, since
 //! a system need not survive more. Requests to the cluster ignore other faults, because they are
@@ -14,7 +15,8 @@ use crate::vocabulary::{FaultKind, Node};
 
 struct PlacedFault<'a> {
     place: &'a Place<'a>,
-    /// Its nodes count among all nodes. Only a single cluster, where that is the same, compares them.
+    /// The fault, with nodes numbered as in the whole system. Only a single cluster compares nodes,
+    /// and there both numberings are the same.
     fault: ScheduledFault,
     is_sure: bool,
 }
@@ -27,6 +29,7 @@ pub(super) struct Placement<'a> {
     counts: BTreeMap<&'a str, BTreeMap<FaultKind, usize>>,
     /// The time for which a fault keeps its nodes after its end, so that they recover.
     guard: u64,
+    /// The length of the longest fault so far, which bounds the search for overlaps.
     longest: u64,
 }
 
@@ -57,13 +60,14 @@ impl<'a> Placement<'a> {
         self.faults.into_iter().map(|it| it.fault).collect()
     }
 
-    /// The number of faults at a place: of all kinds, and of this one. `None` before the first.
+    /// Returns the number of faults at a place: of all kinds, and of this kind. `None` before the
+    /// first fault.
     pub fn counts_at(&self, place: &Place, kind: FaultKind) -> Option<(usize, usize)> {
         let counts = self.counts.get(place.name.as_str())?;
         Some((counts.values().sum(), *counts.get(&kind).unwrap_or(&0)))
     }
 
-    /// Whether another fault rules out this kind during the slot, whichever nodes it takes.
+    /// Returns whether another fault rules out this kind during the slot, whichever nodes it takes.
     pub fn excludes(&self, kind: &KindDraw, slot: TimeSlot) -> bool {
         let mut others = self.overlapping(slot, self.guard);
         others.any(|it| kind.place.excludes(kind.fault, it.place, it.fault.fault))
@@ -84,7 +88,7 @@ impl<'a> Placement<'a> {
         }
     }
 
-    /// Whether a fault fits next to the others at its place.
+    /// Returns whether a fault fits next to the other faults at its place.
     pub fn fits(&self, place: &Place, slot: TimeSlot, fault: &ScheduledFault) -> bool {
         let options = &place.options;
         let others: Vec<_> = self.beside(place, slot).map(|it| &it.fault).collect();
@@ -96,7 +100,8 @@ impl<'a> Placement<'a> {
                 || options.budget.allows(fault, &others, options.nodes, guard))
     }
 
-    /// Whether no overlapping fault on links would hide this one, or the reverse.
+    /// Returns whether a fault of this kind and the overlapping faults on links would not hide each
+    /// other.
     fn is_visible(&self, slot: TimeSlot, kind: FaultKind) -> bool {
         let hides = |fault: &ScheduledFault| {
             // Several cuts do not hide each other.
@@ -108,14 +113,16 @@ impl<'a> Placement<'a> {
         !kind.is_on_links() || !self.overlapping(slot, 0).any(|it| hides(&it.fault))
     }
 
+    /// Returns the faults at the same place that a slot would overlap.
     fn beside(&self, place: &Place, slot: TimeSlot) -> impl Iterator<Item = &PlacedFault<'a>> {
         let overlapping = self.overlapping(slot, self.guard);
         overlapping.filter(|it| it.place.name == place.name)
     }
 
-    /// The faults that a slot would overlap, with this guard between them.
+    /// Returns the faults that a slot would overlap, with `guard` milliseconds between them.
     fn overlapping(&self, slot: TimeSlot, guard: u64) -> impl Iterator<Item = &PlacedFault<'a>> {
         let (from, to) = (slot.at, slot.at + slot.lasts + guard);
+        // No fault that began before this time can still be running.
         let earliest = Duration::from_millis(from.saturating_sub(self.longest + guard));
         let first = self.faults.partition_point(|it| it.fault.at < earliest);
         let begun = self.faults[first..].iter();
@@ -126,7 +133,8 @@ impl<'a> Placement<'a> {
 }
 
 impl PlacedFault<'_> {
-    /// Whether one of the two faults must be alone, or is sure and could lose its nodes to a role.
+    /// Returns whether two faults on nodes conflict: one of them is exclusive, or one is sure and
+    /// could lose its nodes to a role.
     fn disturbs(&self, fault: &ScheduledFault, slot: TimeSlot) -> bool {
         let both = [&self.fault, fault];
         let is_by_role = both.iter().any(|it| matches!(it.targets, Targets::Role(_)));

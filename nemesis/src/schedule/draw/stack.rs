@@ -9,10 +9,11 @@ use super::{Place, generate, prepare_kinds, turns};
 use crate::schedule::{DrawError, Schedule, ScheduleOptions};
 use crate::vocabulary::{FaultKind, Node, ServiceEdge};
 
-/// The options for drawing the schedule of several services.
+/// The options for generating the schedule of several services.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StackOptions {
-    /// The kinds of fault, the length of the load, the pace, and the limit for all nodes together.
+    /// The kinds of fault, the length of the workload, the pace, and the limit for all nodes
+    /// together.
     pub common: ScheduleOptions,
     /// The services that faults may hit.
     pub services: Vec<ServiceOptions>,
@@ -23,31 +24,32 @@ pub struct StackOptions {
 /// The faults of one service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceOptions {
-    /// The service.
+    /// The service's name and nodes.
     pub service: StackService,
-    /// The options for a system of this service alone, whose nodes count from 1.
+    /// The options for a system of only this service, whose nodes count from 1.
     pub options: ScheduleOptions,
-    /// The nodes that a kind of fault may hit, counted in the same way, if not all.
+    /// For each kind of fault that may hit only some nodes, these nodes, counted from 1.
     pub only: BTreeMap<FaultKind, Vec<Node>>,
-    /// The services that must be whole while a node of this one starts.
+    /// The services that must be free of faults while a node of this service starts.
     pub starts_after: Vec<String>,
 }
 
 /// The faults of one edge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EdgeOptions {
-    /// The edge.
+    /// The caller and the callee.
     pub edge: ServiceEdge,
-    /// The kinds of fault.
+    /// The kinds of fault that may hit the edge.
     pub faults: Vec<FaultKind>,
-    /// The services at its ends.
+    /// The services at the ends of the edge.
     pub services: [String; 2],
-    /// The single nodes that may stand in place of its caller.
+    /// The single nodes that may replace the whole calling service as the caller.
     pub callers: Vec<String>,
 }
 
 impl StackOptions {
-    /// The length of a load in which every place has every kind of fault, within limits.
+    /// Returns the length of a workload in which every place has every kind of fault, within
+    /// limits.
     pub fn time_for_round(&self) -> Duration {
         match prepare_kinds(0, &self.common, &self.places(), false) {
             Ok(kinds) => {
@@ -84,7 +86,7 @@ impl StackOptions {
     }
 }
 
-/// Draws a schedule. The same seed and options give the same schedule.
+/// Generates a schedule for several services. The same seed and options give the same schedule.
 ///
 /// Every requested kind of fault occurs at least once, or the error says why not.
 pub fn draw_stack(seed: u64, options: &StackOptions) -> Result<Schedule, DrawError> {

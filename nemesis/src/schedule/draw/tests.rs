@@ -11,13 +11,13 @@ use crate::vocabulary::{CrashChoice, Cut, Damage, Role, Shape, Strength, Target}
 /// The roles of a system that has a leader and nothing else.
 const LEADER: &[Role] = &[Role::Leader];
 
-/// All that do not take turns.
+/// The first seven kinds of fault, none of which acts on packets.
 const NOT_ON_PACKETS: &[FaultKind] = FaultKind::ALL.split_at(7).0;
 
 /// The roles that a system may have.
 const ROLES: [&[Role]; 4] = [LEADER, &[Role::Coordinator, Role::Prepared], &[], Role::ALL];
 
-/// Every way to ask that the loops below try, with a seed for each.
+/// Returns the options that the loops below try, with a seed for each.
 fn asked() -> impl Iterator<Item = (u64, ScheduleOptions)> {
     (0..4_000_u64).map(|seed| {
         let mut dice = FaultRng(stream(seed, "tests"));
@@ -237,8 +237,8 @@ fn nothing_by_role_overlaps_what_is_sure() {
     let by_role = Vec::from([Target::Coordinator, Target::Prepared]);
     options.targets.insert(FaultKind::Pause, by_role);
     options.targets.insert(FaultKind::Kill, vec![Target::One]);
-    // Every kind has a sure fault, and those of pause all hit whoever has a
-    // role; so the sure kill is apart from all of them.
+    // Every kind has a sure fault, and all pauses hit a role. So the sure kill overlaps none of the
+    // pauses.
     for seed in 0..300 {
         let faults = draw(seed, &options).unwrap().faults;
         let (kills, pauses): (Vec<_>, Vec<_>) = faults
@@ -500,7 +500,7 @@ mod sweeps {
                 expected.extend(there_are.map(|role| format!("{kind} {role}")));
             }
             assert_eq!(all(&options), expected, "{roles:?}");
-            // What is asked for by name is drawn as it was asked for.
+            // A target that is asked for by name is used as it was asked for.
             options.targets = BTreeMap::from([(FaultKind::Kill, vec![Target::Prepared])]);
             assert!(all(&options).contains("kill prepared"), "{roles:?}");
         }
@@ -561,7 +561,7 @@ mod sweeps {
         }
     }
 
-    /// It is drawn when the cluster runs already.
+    /// A schedule with turns is generated when the cluster is already running, so it must not fail.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn whatever_can_be_drawn_can_take_turns() {

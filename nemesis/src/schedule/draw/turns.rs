@@ -1,7 +1,8 @@
-//! The order and the times of faults that take turns, with a rest after each.
+//! Chooses the order and the times of faults that take turns, with a rest after each.
 //!
-//! A *round* has every kind of fault at every place, and visits every place before it returns to one.
-//! All times are stretched or shortened so that whole rounds fill the load.
+//! A *place* is a cluster, a service or an edge, and a *visit* is one kind of fault at one place. A
+//! *round* has every kind of fault at every place, and visits every place before it returns to any.
+//! All times are stretched or shortened so that whole rounds fill the workload.
 //!
 //! ```text
 //!   db ─ kill    app->db ─ cut    app ─ pause  │  app->db ─ lost answers    db ─ pause  │  …
@@ -25,24 +26,24 @@ const LASTS: Duration = Duration::from_millis(600);
 /// The time after a fault for a restart and for new connections.
 const REST: Duration = Duration::from_millis(400);
 
-/// The mean time from one fault to the next, including long faults and lost answers.
+/// The mean time from one fault to the next, including long faults and lost responses.
 const TURN: Duration = Duration::from_millis(1_500);
 
-/// The least mean time for a turn: the shortest fault, and most of a rest.
+/// The minimum mean time for a turn: the shortest fault, and most of a rest.
 const TURN_MS_MIN: u64 = 500;
 
-/// One of so many faults is long. It then outlasts the usual timeouts of one or two seconds.
+/// One in this many faults is long. A long fault outlasts the usual timeouts of one or two seconds.
 const LONG_ONE_OF: u64 = 4;
 
-/// A round may be this much faster than usual, which leaves a slow system about the time to recover.
-/// A shorter load has only a part of one.
+/// The maximum factor by which a round is sped up, which still leaves a slow system about enough
+/// time to recover. A shorter workload has only a part of a round.
 const SPEEDUP_MAX: f64 = 2.0;
 
-/// A default load grows to this length for a whole round. It grows further only to have each place
-/// and each kind once.
+/// The length to which a default workload grows for a whole round. It grows further only to have
+/// each place and each kind once.
 const ROUND_MAX: Duration = Duration::from_secs(60);
 
-/// A kind of fault at a place, with its index among all of them.
+/// A kind of fault at a place, with its index among all such pairs.
 type Visit<'a> = (usize, &'a KindDraw<'a>);
 
 #[derive(Clone, Copy)]
@@ -51,10 +52,12 @@ struct Turn {
     at: Duration,
     lasts: Duration,
     is_sure: bool,
-    /// Whether it begins before the previous one has ended.
+    /// True if the turn begins before the previous turn has ended.
     is_early: bool,
 }
 
+/// Returns the time for a whole round, capped at `ROUND_MAX` unless each place and kind needs more
+/// to occur once.
 pub(super) fn time_for_round(kinds: &[KindDraw]) -> Duration {
     let round = visits_of_round(kinds, 0);
     let whole = mean_turn(kinds) * round.len() as u32;
@@ -80,24 +83,27 @@ pub(super) fn draw(kinds: &[KindDraw], rng: &mut FaultRng) -> Option<(Vec<TimeSl
     Some((slots.collect(), rest.as_millis() as u64 / 2))
 }
 
-/// The time that the slowest place needs after a fault; 0 if that is short.
+/// Returns the time that the slowest place needs after a fault; 0 if that is short.
 fn recovery(kinds: &[KindDraw]) -> Duration {
     let times = kinds.iter().map(|it| it.place.options.recovery);
     times.max().unwrap_or_default()
 }
 
-/// A slow system gets a third each for the fault, the recovery and normal service.
+/// Returns the mean length of a turn. A slow system gets a third each for the fault, the recovery
+/// and normal service.
 fn mean_turn(kinds: &[KindDraw]) -> Duration {
     TURN.max(3 * recovery(kinds))
 }
 
-/// As many whole rounds as fit best into this time, or else a part of one.
+/// Returns the visits of as many whole rounds as fit best into `room`, or else of a part of a
+/// round.
 fn draw_visits<'a>(kinds: &'a [KindDraw], room: Duration, rng: &mut FaultRng) -> Vec<Visit<'a>> {
     let fitting = room.div_duration_f64(mean_turn(kinds));
     let mut first = visits_of_round(kinds, 0);
     let rounds = (fitting / first.len() as f64).round() as usize;
 
     rng.shuffle(&mut first);
+    // Only the first round may be cut short, if the room is too small even at the highest speed.
     first = part_of_round(first, (fitting * SPEEDUP_MAX) as usize);
     first.truncate((room.as_millis() as u64 / TURN_MS_MIN).max(1) as usize);
 
@@ -109,7 +115,8 @@ fn draw_visits<'a>(kinds: &'a [KindDraw], room: Duration, rng: &mut FaultRng) ->
     visits
 }
 
-/// An upgrade has a visit for each node, and comes in later rounds only if it can be rolled back.
+/// Returns the visits of one round. An upgrade has a visit for each node, and comes in later rounds
+/// only if it can be rolled back.
 fn visits_of_round<'a>(kinds: &'a [KindDraw], round: usize) -> Vec<Visit<'a>> {
     let mut visits = Vec::new();
     for (index, kind) in kinds.iter().enumerate().filter(|(_, it)| it.takes_turns) {
@@ -123,7 +130,7 @@ fn visits_of_round<'a>(kinds: &'a [KindDraw], round: usize) -> Vec<Visit<'a>> {
 }
 
 /// Chooses `count` visits, or more to have every kind and every place. New kinds come first, then
-/// new places, then lost answers, which find the most.
+/// new places, then lost responses, which find the most bugs.
 fn part_of_round(mut left: Vec<Visit>, count: usize) -> Vec<Visit> {
     let mut chosen = Vec::new();
     let mut by_kind: BTreeMap<FaultKind, usize> = BTreeMap::new();
@@ -153,22 +160,25 @@ fn loses_answers(kind: &KindDraw) -> bool {
     kind.fault == FaultKind::LostAnswers && kind.place.edge.is_some()
 }
 
-/// Visits the places in a new order for each pass, until none has visits left.
+/// Orders a round in passes. Each pass visits the places in a new order, until no place has visits
+/// left.
 ///
-/// Lost answers come last on an edge, and kills do not come last at a service. So there is usually
-/// nothing left to do for [`postpone_lost_answers`], which would disturb the passes.
+/// Lost responses come last on an edge, and kills do not come last at a service. So there is
+/// usually nothing left to do for [`postpone_lost_answers`], which would disturb the passes.
 fn order_in_passes<'a>(mut round: Vec<Visit<'a>>, rng: &mut FaultRng) -> Vec<Visit<'a>> {
     rng.shuffle(&mut round);
     round.sort_by_key(|(_, it)| (&it.place.name, loses_answers(it)));
 
     let mut passes = Vec::new();
     for visits in round.chunk_by_mut(|(_, one), (_, other)| one.place.name == other.place.name) {
+        // Move the last fault that ends no process to the end of this place's visits.
         if let Some(last) = visits
             .iter()
             .rposition(|(_, it)| !it.fault.ends_processes())
         {
             visits[last..].rotate_left(1);
         }
+        // The n-th visit of each place belongs to the n-th pass.
         passes.extend(visits.iter().copied().enumerate());
     }
 
@@ -177,8 +187,8 @@ fn order_in_passes<'a>(mut round: Vec<Visit<'a>>, rng: &mut FaultRng) -> Vec<Vis
     passes.into_iter().map(|(_, visit)| visit).collect()
 }
 
-/// Moves the last lost answers on each edge behind the last restart of its caller. A program that
-/// does not connect again is then still broken when the load ends: a restart would have cured it.
+/// Moves the last lost responses on each edge behind the last restart of its caller. A program that
+/// does not reconnect is then still broken when the workload ends: a restart would have cured it.
 fn postpone_lost_answers(visits: &mut [Visit], kinds: &[KindDraw]) {
     for (index, edge) in kinds.iter().enumerate().filter(|(_, it)| loses_answers(it)) {
         let lost = visits.iter().rposition(|(other, _)| *other == index);
@@ -195,8 +205,8 @@ fn draw_lengths(kinds: &[KindDraw], visits: &[Visit], rng: &mut FaultRng) -> Vec
     let short = LASTS.max(recovery(kinds));
     let mut turns: Vec<Turn> = Vec::new();
     for &(index, kind) in visits {
-        // A program rests after an error, and only a few of its answers matter, such as that to
-        // COMMIT. So answers are lost for long.
+        // A program backs off after an error, and only a few of its responses matter, such as the
+        // response to COMMIT. So responses are lost for a long time.
         let mean = match kind.fault {
             FaultKind::LostAnswers => short.max(2 * TURN),
             _ if rng.below(LONG_ONE_OF) == 0 => 3 * short,
@@ -207,7 +217,8 @@ fn draw_lengths(kinds: &[KindDraw], visits: &[Visit], rng: &mut FaultRng) -> Vec
         let is_only_place = kinds.iter().filter(|it| it.fault == kind.fault).count() == 1;
         let is_sure = is_only_place && turns.iter().all(|it| it.kind != index);
 
-        // A system that survives single faults need not survive two, so a long one meets the next.
+        // A system that survives single faults need not survive two, so let a long fault overlap
+        // the next.
         let can_overlap = turns.last().is_some_and(|previous| {
             let KindDraw { place, fault, .. } = kinds[previous.kind];
             let is_long = previous.lasts >= 2 * short;
@@ -244,7 +255,7 @@ fn fit(turns: &mut [Turn], mut rest: Duration, room: Duration) -> Duration {
     }
 }
 
-/// Sets the start of each turn, counted from the first one. Returns the end of the last one.
+/// Sets the start of each turn, counted from the first turn. Returns the end of the last turn.
 fn line_up(turns: &mut [Turn], rest: Duration) -> Duration {
     let mut previous = turns[0];
     for turn in &mut turns[1..] {

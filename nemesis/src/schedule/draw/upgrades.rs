@@ -1,11 +1,11 @@
-//! Draws the steps of an upgrade. Each step changes the version of one node.
+//! Generates the steps of an upgrade. Each step changes the version of one node.
 
 use super::{KindDraw, TimeSlot};
 use crate::rng::FaultRng;
 use crate::schedule::options::{LASTS_MS_MIN, ScheduleOptions};
 use crate::vocabulary::{FaultKind, Node};
 
-/// Spreads the steps over the load, so that the cluster has both versions for most of it.
+/// Spreads the steps over the workload, so that the cluster has both versions for most of it.
 pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
     let KindDraw { rng, pace, .. } = kind;
     let options = &kind.place.options;
@@ -32,7 +32,8 @@ pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
     slots
 }
 
-/// Returns the nodes in a random order. With a way back, some of them are upgraded and return first.
+/// Returns the nodes in a random order. If rollbacks are allowed, some nodes are first upgraded and
+/// rolled back.
 fn draw_steps(mut left: Vec<Node>, rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
     let mut order = Vec::new();
     while !left.is_empty() {
@@ -44,6 +45,7 @@ fn draw_steps(mut left: Vec<Node>, rng: &mut FaultRng, options: &ScheduleOptions
 
     let first_try = &order[..rng.between(1, order.len() as u64) as usize];
     let there_and_back = first_try.iter().chain(first_try.iter().rev());
+    // After a partial attempt and its rollback, upgrade all nodes.
     let is_complete = first_try.len() == order.len();
     let second_try = order.iter().filter(|_| !is_complete);
     there_and_back.chain(second_try).copied().collect()

@@ -1,4 +1,4 @@
-//! A cluster without processes, which keeps a record of all that is done to it.
+//! A cluster without processes, which records every action on it.
 
 use std::future::ready;
 use std::ops::Range;
@@ -23,16 +23,18 @@ pub const RUN_TIME: Duration = Duration::from_secs(600);
 const ELECTION: Duration = Duration::from_secs(2);
 const RESTART: Duration = Duration::from_secs(3);
 
-/// Three nodes. n3 leads, and claims that even when it is cut off. n2 follows it after an election.
-/// A majority takes a second for any goal. No trigger point comes, and no weak loss has an effect.
-/// Only n3 sends, once a second. No change of members ends. A command takes a second, and prints the seconds so far: `false` fails,
-/// `hang` never ends, and `log` logs a line.
+/// A fake cluster of three nodes. n3 leads, and claims to lead even when it is cut off. n2 succeeds
+/// it after an election. A majority takes a second for any goal. No trigger point is ever reached,
+/// and no weak loss has an effect.
+///
+/// Only n3 sends, once a second. No change of members ends. A command takes a second, and prints
+/// the seconds so far: `false` fails, `hang` never ends, and `log` logs a line.
 pub struct FakeStage {
     pub began: Instant,
     /// Each fault with the time at which its heal begins.
     pub faults: Vec<(ScheduledFault, Option<Instant>)>,
     faults_max: usize,
-    /// Each pause of the load has a clone.
+    /// A token of which each pause of the workload holds a clone.
     load: Rc<()>,
     pub events: Vec<String>,
     pub unstarted: Vec<Node>,
@@ -74,7 +76,7 @@ impl FakeStage {
         }
     }
 
-    /// The nodes that a fault has hit.
+    /// Returns the nodes that a fault has hit.
     pub fn nodes_of(&self, id: usize) -> Vec<Node> {
         match &self.faults[id].0 {
             fault if fault.after.is_some() => Vec::new(),
@@ -243,7 +245,7 @@ impl Stage for FakeStage {
         };
         match fault.fault {
             FaultKind::Kill => Instant::now() >= *heal + RESTART,
-            // Its links are verified only when no other fault cuts them.
+            // A partition's links are verified only when no other fault cuts them.
             FaultKind::Partition if self.faults.iter().any(|it| it.1.is_none()) => false,
             _ => Instant::now() >= *heal,
         }

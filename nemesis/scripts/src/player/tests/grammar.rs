@@ -1,5 +1,6 @@
-//! Scripts from the whole grammar. Each step is refused, or ends within its limit. In a round that counts,
-//! it has done what it says, which only the record of the stage decides.
+//! Tests random scripts from the whole grammar. Each step must be refused, or end within its limit.
+//! In a round that counts, the step must have done what it says, which is checked only against the
+//! record of the fake cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,12 +13,13 @@ use super::*;
 use crate::fault_step::FaultStep;
 use crate::wait::Wait;
 
-/// The usual limit twice, for each of three nodes, and for a role.
+/// The time limit of a step: twice the usual limit for each of three nodes, and once more for a
+/// role.
 const STEP_LIMIT: Duration = Duration::from_secs(7 * 30 + 1);
 
 const NODES: &str = "(n1|n2|n3|a|b|a,b|n1,n2|a,n3|all|leader|follower|followers|any)";
 
-/// Regular expressions. `N` stands for nodes, and `K` for any kind of fault.
+/// The forms of steps, as regular expressions. `N` stands for nodes, and `K` for any kind of fault.
 const FORMS: [&str; 16] = [
     "[ab] = (leader|follower|leader or any|follower or any|any|any 2|all|n2)( except N)?",
     "(kill|pause|partition) N( --within 1s --optional)?",
@@ -45,7 +47,8 @@ fn step_texts() -> impl Strategy<Value = String> {
     })
 }
 
-/// The steps that are not refused after those before them. A command follows each name, and shows its nodes.
+/// Returns a script of the steps that are not refused after the steps before them. A command
+/// follows each name, and shows its nodes.
 fn accepted(texts: &[String], down: Vec<Node>) -> Script {
     let mut script = Script {
         down,
@@ -84,7 +87,7 @@ struct Audit<'a> {
 }
 
 impl Audit<'_> {
-    /// `None` for a role.
+    /// Returns the nodes in a list, or `None` for a role.
     fn nodes(&self, list: &str) -> Option<Vec<Node>> {
         let mut nodes = Vec::new();
         for word in list.split(',') {

@@ -1,4 +1,4 @@
-//! The disks that each model allows after small scripts.
+//! Tests the disks that each model allows after small scripts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use expect_test::expect;
 use super::{CallRecorder, CrashPlan, CrashState, DiskModel, Recording};
 use crate::disk::calls::PAGE;
 
-/// Records a script in a data folder below this one. A letter stands for a page, and the file `old`
+/// Records a script in a data folder below `folder`. A letter stands for a page, and the file `old`
 /// holds `xx`.
 fn record(folder: &Path, script: &str) -> Recording {
     let folders = vec![folder.join("data")];
@@ -46,7 +46,7 @@ fn record(folder: &Path, script: &str) -> Recording {
     recorder.finish()
 }
 
-/// The files after a crash. `0` stands for a page of zeros, and `?` for a torn one.
+/// Returns the files after a crash. `0` stands for a page of zeros, and `?` for a torn page.
 fn files_after(recording: &Recording, crash: &CrashState) -> String {
     let folders = &recording.folders;
     recording.disk_after(crash).write(folders).unwrap();

@@ -13,7 +13,8 @@ const ON_EDGES: [FaultKind; 3] = [
     FaultKind::LostAnswers,
 ];
 
-/// Two applications, three nodes of a store, and a worker, which cannot start without the store.
+/// Returns a system of two applications, three nodes of a store, and a worker, which cannot start
+/// without the store.
 fn shop(seconds: u64) -> StackOptions {
     let stack = Stack::new(vec![
         StackService::new("app", Duty::Clients, 2),
@@ -76,7 +77,7 @@ fn every_place_is_visited_before_one_is_repeated_and_has_every_kind() {
         let visits = faults.iter().map(|it| (place_of(it), it.fault));
         assert_eq!(visits.collect::<BTreeSet<_>>().len(), 15);
 
-        // Nothing that could cure a broken pool comes after the last lost answers.
+        // Nothing that could cure a broken pool comes after the last lost responses.
         let last_pass = &faults[faults.len() - 5..];
         let lost = last_pass
             .iter()

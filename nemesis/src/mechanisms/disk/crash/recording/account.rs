@@ -181,7 +181,7 @@ impl Recording {
         }
 
         let is_followed = self.watched.get(&id).is_none_or(|it| it.is_followed);
-        // A folder can be restored only if it is empty.
+        // A folder counts as saved only if it is empty.
         let mut is_saved = self.latest.inodes[id].entries.is_empty();
         if path.is_file() {
             self.refresh(id, path);

@@ -1,4 +1,5 @@
-//! An account follows scripts on real files, next to the whole recording that `crashes` would make.
+//! Tests accounts, which keep only unsynced changes. An account follows scripts on real files, next
+//! to the whole recording that `crashes` would make.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -10,7 +11,8 @@ use super::*;
 use crate::disk::crash::{CallRecorder, CrashPlan};
 use crate::rng::stream;
 
-/// A letter stands for half a page, so that writes and truncations also meet within a page.
+/// The number of bytes for each letter of a script. It is half a page, so that writes and
+/// truncations also meet within a page.
 const UNIT: u64 = PAGE / 2;
 
 struct Store {
@@ -43,7 +45,7 @@ impl Store {
         store
     }
 
-    /// Skips a call that would fail.
+    /// Runs one line of a script. Skips a call that would fail.
     fn run(&mut self, line: &str) {
         let words = Vec::from_iter(line.split(' '));
         let path = self.data.join(words[1]);
@@ -130,7 +132,7 @@ fn record(recording: &mut Recording, words: &[&str], path: &Path) {
     }
 }
 
-/// The disks that power failures leave after a script.
+/// Lists the disks that power failures leave after a script.
 fn disks(script: &str) -> String {
     let disks = (0..24).map(|seed| {
         let mut store = Store::after(script);
