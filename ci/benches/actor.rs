@@ -1,4 +1,5 @@
-//! The states a second of one stateright actor, in Tribunal's model and in stateright's `ActorModel`:
+//! Measures the states per second of one stateright actor, in Tribunal's model and in stateright's
+//! `ActorModel`:
 //!
 //! ```text
 //! cargo bench -p tribunal --bench actor
@@ -220,7 +221,7 @@ fn states_of_our_model() -> u64 {
     let bounds = Bounds::of(SERVERS).with(Limit::Operations, CLIENTS);
     let mut options = CheckOptions::new(bounds.with(Limit::Reads, CLIENTS));
     options.threads = 1;
-    // Else one state would stand for several.
+    // With symmetry, one state would stand for several.
     options.reductions.symmetry = false;
 
     let system = (Registration::new::<ActorNode<Quorums>>().model)();

@@ -1,4 +1,5 @@
-//! The processor time and the peak memory of searches and of a first build, as ratios to those of 0.5.0:
+//! Measures the processor time and the peak memory of searches and of a first build, as ratios to
+//! those of 0.5.0:
 //!
 //! ```text
 //! cargo bench -p tribunal --bench earlier -- OLD_TRIBUNAL [searches | build]
@@ -72,7 +73,7 @@ mod comparison {
         Ok(())
     }
 
-    /// The cost of a new crate up to its first verdict, with an empty target folder.
+    /// Returns the cost of a new crate up to its first verdict, with an empty target folder.
     fn first_check(program: &str) -> anyhow::Result<Cost> {
         let folder = tempfile::tempdir()?;
         let script = r#"cd "$1" && "$2" protocol new ring && cd ring && unset CARGO_TARGET_DIR &&

@@ -1,11 +1,11 @@
-//! The time of `check` with stateright, as a ratio to that with the engine `compact`:
+//! Measures the time of `check` with stateright, as a ratio to the time with the engine `compact`:
 //!
 //! ```text
 //! cargo bench -p tribunal --bench engines
 //! ```
 //!
-//! It takes a few minutes, and needs an idle machine: both engines use every core. It fails if they
-//! count different numbers of states.
+//! The benchmark takes a few minutes, and needs an idle host: both engines use every core. It fails
+//! if they count different numbers of states.
 //!
 //! The difference is in stateright's own loop. In `perf record tribunal check raft --seed-count 0`, its
 //! table of visited states has 24 % of the samples, and the rest of its loop 6 %. Without these, the

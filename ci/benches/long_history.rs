@@ -1,5 +1,5 @@
-//! The processor time and the peak memory of `verify`, as ratios: of each notation to our own, of
-//! invalid histories to valid ones, and of the final check of a run to `verify`.
+//! Measures the processor time and the peak memory of `verify`, as ratios: of each notation to
+//! Tribunal's own, of invalid histories to valid ones, and of the final check of a run to `verify`.
 //!
 //! ```text
 //! cargo bench -p tribunal --bench long_history -- [OLD_TRIBUNAL]
@@ -41,10 +41,10 @@ mod comparison {
 
     const ROUNDS: usize = 5;
 
-    /// Equal programs differ by this factor from run to run.
+    /// The factor by which equal programs differ from run to run.
     const NOISE: f64 = 1.05;
 
-    /// A valid file may cost this much more than it did in the earlier version.
+    /// The factor by which a valid file may cost more than it did in the earlier version.
     const GROWTH_MAX: f64 = 1.1;
 
     const REGISTERS: Shape = Shape {
@@ -64,7 +64,7 @@ mod comparison {
     }
 
     pub fn run(words: &[&str]) -> anyhow::Result<ExitCode> {
-        // This program takes `verify FILE` for the final check of a run.
+        // With the arguments `verify FILE`, this program performs the final check of a run.
         let old = match words {
             ["verify", file] => return check_as_a_run(file),
             _ => words.first().copied(),
@@ -233,7 +233,7 @@ mod comparison {
         }
     }
 
-    /// The cost of one check, which must have the right verdict.
+    /// Returns the cost of one check, which must have the right verdict.
     fn measure((program, shape): Check, file: &Path) -> anyhow::Result<Cost> {
         let expected = i32::from(shape.violation_after.is_some());
         costs::measure(&[program, "verify", &file.to_string_lossy()], expected)

@@ -1,9 +1,10 @@
-//! How long `verify --model` takes for a model in Python: `cargo bench -p tribunal --bench own_model`.
+//! Measures how long `verify --model` takes for a model in Python:
+//! `cargo bench -p tribunal --bench own_model`.
 //!
-//! The histories are like those of a run: six clients, a new name for every visit, and keys that are
-//! replaced. So few steps repeat, and the model is asked about once for each operation. The benchmark
-//! fails if the shorter one takes more than 10 s, or ten times the operations more than twelve times
-//! as long.
+//! The histories are like those of a run: six clients, a new name for every visit, and keys that
+//! are replaced. So few steps repeat, and the model is called about once for each operation. The
+//! benchmark fails if the shorter history takes more than 10 s, or if ten times the operations take
+//! more than twelve times as long.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -23,7 +24,7 @@ const CLIENTS: usize = 6;
 const SEATS: usize = 4;
 const KEYS_AT_ONCE: u64 = 3;
 
-/// A run's mean, which has many keys that are left early.
+/// The mean number of operations per key in a run, where many keys are abandoned early.
 const OPERATIONS_PER_KEY: u64 = 60;
 
 #[derive(Clone, Copy, Default, PartialEq)]
@@ -39,9 +40,9 @@ struct Client {
     key: i64,
     seat: usize,
     visit: u64,
-    /// `None` between visits.
+    /// The client's next operation; `None` between visits.
     next: Option<&'static str>,
-    /// The open operation, with its answer once it has taken effect.
+    /// The open operation, with its response once it has taken effect.
     open: Option<(Invocation, Option<Value>)>,
 }
 
@@ -90,7 +91,7 @@ impl Service {
             .invoke(process, f, Some(&client.key.into()), &argument, None)
     }
 
-    /// Returns the answer, and chooses the client's next operation.
+    /// Performs the client's operation, chooses its next operation, and returns the response.
     fn perform(&mut self, client: &mut Client) -> Value {
         let seats = self.shows.entry(client.key).or_default();
         let (seat, next) = match client.next.take() {

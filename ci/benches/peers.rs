@@ -1,11 +1,13 @@
-//! The processor time and the peak memory of Tribunal, as ratios to those of Spin and of AWDIT:
+//! Measures the processor time and the peak memory of Tribunal, as ratios to those of Spin and of
+//! AWDIT:
 //!
 //! ```text
 //! cargo bench -p tribunal --bench peers -- [AWDIT]
 //! ```
 //!
-//! It needs `spin` and `gcc`. `AWDIT` is an absolute path to a release build of
-//! <https://github.com/lassemoldrup/AWDIT>, for more rows. The benchmark fails if a ratio is above its limit.
+//! The benchmark needs `spin` and `gcc`. `AWDIT` is an absolute path to a release build of
+//! <https://github.com/lassemoldrup/AWDIT>, for more rows. The benchmark fails if a ratio is above
+//! its limit.
 
 #[cfg(target_os = "linux")]
 #[path = "support/costs.rs"]
@@ -35,7 +37,8 @@ mod comparison {
     const NEW: &str = env!("CARGO_BIN_EXE_tribunal");
     const ROUNDS: usize = 7;
 
-    /// The resource managers of Gray and Lamport's TwoPhase, which then has 1,745,408 states.
+    /// The number of resource managers in Gray and Lamport's TwoPhase, which then has 1,745,408
+    /// states.
     const MANAGERS: usize = 8;
 
     const TRANSACTIONS: usize = 100_000;
@@ -43,7 +46,7 @@ mod comparison {
     const SESSIONS: usize = 50;
     const KEYS: usize = 1_000;
 
-    /// Our name of a level, AWDIT's, and the highest ratio of times.
+    /// For each level: Tribunal's name, AWDIT's name, and the highest ratio of times.
     const LEVELS: [(&str, &str, f64); 2] = [
         ("read-atomic", "read-atomic", 1.0 / 1.3),
         ("strong-session-causal", "causal", 1.0),
@@ -79,7 +82,8 @@ mod comparison {
         Ok(())
     }
 
-    /// Each action of the module is one `d_step`. There are no assertions.
+    /// Returns TwoPhase in Promela. Each action of the module is one `d_step`. There are no
+    /// assertions.
     fn two_phase_in_promela() -> Result<String, std::fmt::Error> {
         let everyone = (1 << MANAGERS) - 1;
         let mut actions = vec![
@@ -130,7 +134,7 @@ mod comparison {
         Ok(())
     }
 
-    /// A valid history of registers, in the format `plume`.
+    /// Returns a valid history of registers, in the format `plume`.
     fn serial_transactions() -> Result<String, std::fmt::Error> {
         let mut random = ChaCha8Rng::seed_from_u64(1);
         let (mut registers, mut written) = ([0; KEYS], 0);

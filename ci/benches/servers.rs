@@ -1,4 +1,5 @@
-//! The three replicated logs with a million keys, as ratios to the same with a thousand:
+//! Measures the three replicated logs with a million keys, as ratios to the same logs with a
+//! thousand keys:
 //!
 //! ```text
 //! cargo bench -p tribunal --bench servers -- [OLD_TRIBUNAL]
@@ -9,9 +10,10 @@
 //! fails if a large cluster has less than two thirds of the rate of a small one, if its writes pause for
 //! an election timeout, or if the third node does not catch up meanwhile.
 //!
-//! `OLD_TRIBUNAL` is an absolute path to an earlier release build. The benchmark then also fails if a
-//! write of a small cluster takes more processor time than there, beyond the noise of a tenth. The speed
-//! of shared cores drifts within a minute, so the programs take short turns, and the best of each counts.
+//! `OLD_TRIBUNAL` is an absolute path to an earlier release build. The benchmark then also fails if
+//! a write of a small cluster takes more processor time than in that build, beyond the noise of a
+//! tenth. The speed of shared cores drifts within a minute, so the programs take short turns, and
+//! the best turn of each counts.
 
 #[cfg(unix)]
 #[path = "support/nodes.rs"]
@@ -52,17 +54,18 @@ mod comparison {
 
     const RATE_RATIO_MIN: f64 = 2.0 / 3.0;
     const COST_RATIO_MAX: f64 = 1.1;
-    /// The default of the nodes.
+    /// The default election timeout of the nodes.
     const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 
-    /// A replica has caught up once it has what the leader had so long ago.
+    /// The time between two polls. A replica has caught up once it has reached the leader's
+    /// position of one poll ago.
     const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
     struct Measured {
         writes_per_second: f64,
         longest_pause: Duration,
         caught_up_after: Option<Duration>,
-        /// The processor time of all nodes, also for their first keys.
+        /// The processor time of all nodes per write, including the time for their first keys.
         seconds_per_write: f64,
     }
 
@@ -99,7 +102,7 @@ mod comparison {
         Ok(ExitCode::from(u8::from(!holds)))
     }
 
-    /// The processor seconds for a write, in each program's best turn.
+    /// Returns the processor seconds per write, in each program's best turn.
     fn least_costs(programs: [&str; 2], system: &str) -> anyhow::Result<[f64; 2]> {
         let mut least = [f64::INFINITY; 2];
         for _ in 0..TURNS {
@@ -131,7 +134,7 @@ mod comparison {
         });
         let writes_per_second = writes as f64 / began.elapsed().as_secs_f64();
 
-        // The time of a child counts when it is waited for.
+        // A child's processor time is only counted once the child has been waited for.
         drop(cluster);
         Ok(Measured {
             writes_per_second,
@@ -153,7 +156,7 @@ mod comparison {
         Ok(longest)
     }
 
-    /// The time until n3 has caught up, unless the writes end first.
+    /// Returns the time until n3 has caught up, or `None` if the writes end first.
     fn await_replica(cluster: &Cluster, is_over: &AtomicBool) -> Option<Duration> {
         let began = Instant::now();
         loop {

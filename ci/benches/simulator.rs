@@ -1,15 +1,16 @@
-//! The speed of `simulate` and `check`, as ratios to an earlier version of the program:
+//! Measures the speed of `simulate` and `check`, as ratios to an earlier version of the program:
 //!
 //! ```text
 //! cargo bench -p tribunal --bench simulator -- OLD_TRIBUNAL [check] [bugs]
 //! ```
 //!
 //! `OLD_TRIBUNAL` is an absolute path to a release build of commit e272c995. The two programs take
-//! turns at simulating, and the median of the rounds counts. The benchmark fails if `simulate` takes fewer than five
-//! times as many steps in a second of processor time or, with `check`, if a plain check takes more than
-//! a fifth longer. That part takes about a quarter of an hour. With `bugs`, it fails if the seeds with
-//! which a check begins find fewer than four of five wrong versions, or if 10,000 seeds miss one that
-//! they found before.
+//! turns at simulating, and the median of the rounds counts. The benchmark fails if `simulate`
+//! takes fewer than five times as many steps in a second of processor time.
+//!
+//! With `check`, it also fails if a plain check takes more than a fifth longer. That part takes
+//! about a quarter of an hour. With `bugs`, it fails if the seeds with which a check begins find
+//! fewer than four of five seeded bugs, or if 10,000 seeds miss a bug that they found before.
 
 #[cfg(unix)]
 #[path = "support/programs.rs"]
@@ -34,10 +35,10 @@ mod comparison {
     use crate::programs::{NEW, finish, measure, start};
 
     const SYSTEMS: [&str; 3] = ["raft", "paxos", "zab"];
-    /// They are written like a protocol of one's own. Their own code takes much of the time, so their
-    /// ratios are only shown.
+    /// The systems that are written like a user's own protocol. Their own code takes much of the
+    /// time, so their ratios are only shown.
     const OWN_SYSTEMS: [&str; 4] = ["balancer", "mvcc", "erasure", "files"];
-    /// Only their wrong versions are compared.
+    /// The systems of which only the seeded bugs are compared.
     const OTHER_SYSTEMS: [&str; 6] = [
         "two-phase",
         "raft-election",
@@ -94,7 +95,7 @@ mod comparison {
         Ok(lost == 0 && 5 * found_first >= 4 * all)
     }
 
-    /// Those that are built, not only described.
+    /// Returns the seeded bugs of a system that are implemented, not only described.
     fn wrong_versions(system: &str) -> anyhow::Result<Vec<String>> {
         let (list, _) = measure(NEW, &["list", "bugs", system])?;
         let bugs = list["items"].as_array().context("no list of bugs")?;
@@ -111,7 +112,7 @@ mod comparison {
     }
 
     fn compare_simulations(old: &str, system: &str, old_seeds: u32) -> anyhow::Result<f64> {
-        // Both run for about the same time, so that a busy machine slows them alike.
+        // Both programs run for about the same time, so that a busy host slows them alike.
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             let before = steps_per_second(old, system, old_seeds)?;
@@ -126,7 +127,8 @@ mod comparison {
     }
 
     fn compare_checks(old: &str, system: &str) -> anyhow::Result<f64> {
-        // They take too long for several rounds. Side by side, a busy machine slows them alike.
+        // Checks take too long for several rounds. Run them side by side, so that a busy host slows
+        // them alike.
         let words = ["check", system];
         let (old_check, new_check) = (start(old, &words)?, start(NEW, &words)?);
         let (_, before) = finish(old_check)?;

@@ -1,4 +1,5 @@
-//! Systems of one's own: written, tried out, put on trial.
+//! Tests of users' own systems: creating them with `adapter new`, checking their adapters, and
+//! running them.
 
 use std::fs;
 use std::net::TcpStream;
@@ -12,7 +13,7 @@ use crate::support::{
     until,
 };
 
-/// The small system that comes with the program, in a folder.
+/// Creates the small system that comes with the program, in a folder.
 fn sample(folder: &Path) -> PathBuf {
     crate::support::slots::take_slot();
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_tribunal"));
@@ -86,7 +87,7 @@ fn a_workload_that_a_system_lacks_is_refused_with_what_it_lacks() {
     assert!(done.stderr.trim_end().ends_with(ends), "{}", done.stderr);
 }
 
-/// How many processes name a place on their command lines.
+/// Returns the number of processes whose command lines contain `place`.
 fn processes_about(place: &str) -> usize {
     let folders = fs::read_dir("/proc").unwrap().flatten();
     let lines = folders.filter_map(|entry| fs::read(entry.path().join("cmdline")).ok());
@@ -95,7 +96,7 @@ fn processes_about(place: &str) -> usize {
         .count()
 }
 
-/// What somebody else's tool does to nodes, with processes instead of containers.
+/// A script that controls nodes as an external tool would, with processes instead of containers.
 const HOST: &str = r#"
 cd "$(dirname "$0")"
 mkdir -p data-"$2"
@@ -108,8 +109,8 @@ case $1 in
 esac
 "#;
 
-/// The sample's driver, with `fail` for every timeout. If it is `right`, it meets a pause in a read
-/// that precedes each request.
+/// The sample's driver, with `fail` for every timeout. If it is `right`, a read precedes each
+/// request, so that the read runs into a pause first.
 const IMPATIENT_DRIVER: &str = r#"
 import sys, tribunal_driver
 serve, tribunal_driver.serve = tribunal_driver.serve, lambda *functions: None
@@ -143,8 +144,8 @@ impl Drop for Hosted {
     }
 }
 
-/// The sample, whose nodes run under somebody else's tool, at addresses that no
-/// other test uses.
+/// Creates the sample system with nodes that run under an external tool, at addresses that no other
+/// test uses.
 fn hosted(folder: &Path, subnet: u8) -> Hosted {
     let system = sample(folder);
     fs::write(system.join("host.sh"), HOST).unwrap();
@@ -200,7 +201,7 @@ mod sweeps {
         }
         let naps = fs::read_to_string(system.join("naps")).unwrap();
         assert_eq!(naps.lines().count(), 2 * naps.matches("awake").count());
-        // They hold what the first run left; the second uses other keys.
+        // The nodes still hold the data of the first run; the second run uses other keys.
         let (code, said, stderr) = run(system, &["--time", "1s", "--faults", "none"]);
         assert_eq!(code, 0, "{stderr} {said}");
     }
@@ -331,7 +332,7 @@ mod sweeps {
         let system = sample(folder.path());
         let server = system.join("server.py");
         let text = fs::read_to_string(&server).unwrap();
-        // Each write brings the one before it to the disk.
+        // Each write brings only the previous write to the disk.
         let write = r#"journal.write(json.dumps([key, new]) + "\n")"#;
         let late = r#"journal.write(held.pop()); held.append(json.dumps([key, new]) + "\n")"#;
         let text = text.replacen(write, late, 1);
@@ -427,7 +428,7 @@ mod sweeps {
             let system = sample(&place);
             edited(&system, from, to);
             let mut check = command(&["adapter", "check", system.to_str().unwrap()]);
-            // What an error points to is kept.
+            // The files that an error points to are kept.
             let done = done(&check.env("TMPDIR", &place).output().unwrap());
             assert_eq!(done.code, 254, "{name}: {}", done.stderr);
             // Any of the nodes may be the first to end.
@@ -475,7 +476,7 @@ mod sweeps {
     }
 }
 
-/// Many containers forbid the namespaces that a switch needs.
+/// Tests that need the virtual network, whose namespaces many containers forbid.
 mod needs_switch {
     use super::*;
 
@@ -499,7 +500,7 @@ mod needs_switch {
         let (code, said, stderr) = json(&[&["run", "raft"], &flags[..]].concat());
         assert_eq!(code, 0, "{stderr}");
         let faults = said["faults"].as_array().unwrap();
-        // One that found no target had nothing to heal.
+        // A fault that found no target had nothing to heal.
         let installed = faults.iter();
         let installed = installed.filter(|fault| fault["outcome"] == "installed");
         let installed: Vec<_> = installed.collect();
@@ -535,7 +536,8 @@ mod needs_switch {
     }
 }
 
-/// PostgreSQL refuses to run as root, and not every container can show it another user.
+/// Tests that need PostgreSQL. It refuses to run as root, and not every container can give it
+/// another user.
 mod needs_postgres {
     use super::*;
 

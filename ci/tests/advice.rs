@@ -1,4 +1,5 @@
-//! Advice that can be typed, such as `try --time 2s`, is typed here, and must end what it was given for.
+//! Tests that advice works. Each piece of advice that can be typed, such as `try --time 2s`, is
+//! typed here, and must end the complaint that it was given for.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -7,8 +8,8 @@ use std::process::Command;
 use crate::layers::code_in;
 use crate::support::{TestFolder, command, done};
 
-/// Words of a text in the code that gives advice, a command that gets it, and words of its complaint.
-/// Commands before a `&&` only prepare it.
+/// The cases: words of a text in the code that gives advice, a command that gets this advice, and
+/// words of the complaint. Commands before a `&&` only prepare the case.
 const CASES: &[(&str, &str, &str)] = &[
     (
         "try --level {level}",
@@ -112,7 +113,7 @@ const CASES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Words of the other texts with advice, and why it is not typed here.
+/// Words of the other texts with advice, each with the reason why it is not typed here.
 const OTHERS: &[(&str, &str)] = &[
     ("--schedule FILE", "the user has to write the FILE"),
     ("try `run ", "the user has to name the system or the node"),
@@ -155,7 +156,8 @@ fn gives_advice(text: &str) -> bool {
         .any(|it| text.contains(it))
 }
 
-/// The words of the command that follows the first advice in an output. `typed` has got that output.
+/// Returns the words of the command that follows the first advice in `output`, which the command
+/// `typed` has printed.
 fn follow_advice(output: &str, typed: &[String]) -> Option<Vec<String>> {
     let words = Vec::from_iter(output.split_whitespace());
     let is_advice = |pair: &[&str]| {
@@ -227,7 +229,8 @@ fn set_up() -> TestFolder {
     folder
 }
 
-/// Returns the exit code and all output. Few files may be open, for the advice about that.
+/// Runs a command, and returns the exit code and all output. The limit on open files is low, to
+/// trigger the advice about that.
 fn type_in(folder: &TestFolder, words: &[String]) -> (i32, String) {
     let usual = command(&[]);
     let mut shell = Command::new("sh");
@@ -268,7 +271,7 @@ mod sweeps {
                 (_, output) = type_in(&folder, &words);
             }
 
-            // The advice about a wrong flag takes its place.
+            // The advice about a wrong flag replaces that flag.
             if *complaint == "isolation level of" {
                 words.truncate(words.len() - 2);
             }

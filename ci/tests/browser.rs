@@ -1,5 +1,5 @@
-//! The page of a run, in a browser without a window. Ignored where the tests alone
-//! are run: there may be none. `.ci/run` installs one.
+//! Tests the HTML report of a run in a headless browser. These tests are ignored by default,
+//! because there may be no browser. `.ci/run` installs one.
 
 mod needs_browser {
     use std::fs;
@@ -13,12 +13,12 @@ mod needs_browser {
 
     const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 
-    /// The address of a file.
+    /// Returns the URL of a file.
     fn at(page: &Path) -> String {
         format!("file://{}", page.display())
     }
 
-    /// The page's document once its scripts have run, and what they complained of.
+    /// Returns the page's document once its scripts have run, and the errors that they printed.
     fn opened(page: &str, width: u32) -> (String, Vec<String>) {
         let done = Command::new(browser())
             .args(["--headless", "--no-sandbox", "--disable-gpu", "--dump-dom"])
@@ -167,7 +167,8 @@ mod needs_browser {
         assert_eq!(shown, serde_json::json!([0, 5]));
     }
 
-    /// Draws the plots again, and returns all labels, and those whose ink meets that of another.
+    /// A script that draws the plots again, and returns all labels, and the labels that overlap
+    /// another label.
     const FIND_OVERLAPS: &str = "
         const boxes = [];
         CanvasRenderingContext2D.prototype.fillText = function (words, x, y) {
@@ -281,8 +282,9 @@ mod needs_browser {
         assert!(fault < line && !document.contains("<i>reset"), "{merged}");
     }
 
-    /// The page of a history with a pause, a write, a restart, and a read that misses the write.
-    /// Each operation is given as the fields of its invocation and of its completion.
+    /// Returns the HTML report of a history with a pause, a write, a restart, and a read that
+    /// misses the write. Each operation is given as the fields of its invocation and of its
+    /// completion.
     fn page_of_lost_write(folder: &Path, write: &str, [read, answer]: [&str; 2]) -> String {
         let nemesis = r#""process":"nemesis","type":"info""#;
         let events = [
@@ -346,7 +348,7 @@ mod needs_browser {
         );
     }
 
-    /// What an attribute of the document's body says.
+    /// Returns the number in an attribute of the document's body.
     fn said(document: &str, name: &str) -> f64 {
         let from = document.find(&format!("{name}=\"")).expect(name) + name.len() + 2;
         let text = document[from..].split('"').next();
@@ -365,7 +367,7 @@ mod needs_browser {
         assert_eq!(code, 0, "{stderr}");
         let page = Path::new(told["page"].as_str().unwrap());
         let text = fs::read_to_string(page).unwrap();
-        // Whatever a run has to say stays text.
+        // Any text from a run is shown as text, never as HTML.
         fs::write(
             page,
             text.replace(
@@ -402,7 +404,7 @@ mod needs_browser {
             return { asked, share: span() / whole };",
         );
         assert!(zoomed["share"].as_f64().unwrap() < 0.9, "{zoomed}");
-        // The width of the plots is asked for once a drawing, not for each operation.
+        // The width of the plots is queried once for each drawing, not for each operation.
         let asked = zoomed["asked"].as_u64().unwrap();
         assert!((1..10).contains(&asked), "{zoomed}");
     }
@@ -438,7 +440,7 @@ mod needs_browser {
         let (_, told, _) = json(&["report", run.path().to_str().unwrap()]);
         let page = Path::new(told["page"].as_str().unwrap());
         let text = fs::read_to_string(page).unwrap();
-        // To filter is to draw again.
+        // A change of the filter draws the page again.
         let filter = "<script>const only = document.getElementById('by-process');
             only.value = '999999'; only.dispatchEvent(new Event('input'));</script></body>";
         fs::write(
@@ -487,7 +489,7 @@ mod needs_browser {
     fn transactions_in_a_cycle_are_joined_by_arrows() {
         let folder = TestFolder::new();
         let file = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
-        // Each misses what the next one wrote.
+        // Each transaction misses the write of the next.
         let event = |(place, kind): (usize, &str)| {
             let (process, evil) = (place % 3, "<i>x</i>");
             let next = (process + 1) % 3;

@@ -1,4 +1,4 @@
-//! Real runs, short ones: real processes, sockets, disks and signals.
+//! Tests of short real runs, with real processes, sockets, disks and signals.
 
 use std::fs;
 use std::io::BufReader;
@@ -15,8 +15,8 @@ use crate::support::{
     said, spawn, start, tribunal, until,
 };
 
-/// Nodes and harness share a machine with other tests, and elections must not
-/// depend on its speed.
+/// The flags for a small, light run. Nodes and harness share a host with other tests, and elections
+/// must not depend on its speed.
 const CALM: [&str; 4] = ["--nodes", "3", "--rate", "200"];
 
 fn folder() -> (TestFolder, String) {
@@ -32,7 +32,7 @@ fn run(arguments: &[&str]) -> (i32, Value, String) {
 #[test]
 fn a_campaign_under_faults_ends_in_a_verdict_and_leaves_nothing_behind() {
     let (out, path) = folder();
-    // A busy machine serves little in the time that faults leave it.
+    // A busy host serves little in the time that faults leave it.
     let pace = ["--fault-interval", "2s", "--fault-lasts", "800ms"];
     let more = ["--seed", "1", "--trace", "--out", &path];
     let arguments = [&["run", "raft"], &CALM[..], &pace, &more].concat();
@@ -86,8 +86,8 @@ fn a_campaign_under_faults_ends_in_a_verdict_and_leaves_nothing_behind() {
     assert!(recorded.get("differs").is_none(), "{recorded}");
 }
 
-/// Runs a workload of transactions against a right version and a wrong one;
-/// `checker` is to tell them apart.
+/// Runs a workload of transactions with and without a seeded bug. `checker` must tell the two
+/// apart.
 fn tells_apart(workload: &str, bug: &str, checker: &str) {
     let (_out, path) = folder();
     let crowded = ["--keys", "4", "--rate", "1000", "--concurrency", "20"];
@@ -95,7 +95,7 @@ fn tells_apart(workload: &str, bug: &str, checker: &str) {
     for bug in [&[][..], &["--bug", bug]] {
         let words = ["run", "two-phase", "--workload", workload, "--out", &path];
         let arguments = [&words[..], &crowded, &more, bug].concat();
-        // On a busy machine, all of these transactions may abort each other for seconds.
+        // On a busy host, all of these transactions may abort each other for seconds.
         let is_enough =
             |report: &Value| is_invalid(report) || bug.is_empty() && report["verdict"] == "valid";
         let (code, report, stderr) = json_until(&arguments, ("--time", 4), is_enough);
@@ -114,7 +114,7 @@ fn tells_apart(workload: &str, bug: &str, checker: &str) {
 mod sweeps {
     use super::*;
 
-    /// The transaction that a `crash-at` blocked for the longest time.
+    /// Returns the transaction that a `crash-at` blocked for the longest time.
     fn blocked_by_crash(report: &Value) -> Option<&Value> {
         let checks = report["checks"].as_array()?;
         let termination = checks.iter().find(|it| it["checker"] == "termination")?;
@@ -242,7 +242,7 @@ mod sweeps {
             let node: SocketAddr = said(&mut stderr, address).expect("where each node listens");
             TcpStream::connect(node).expect("a node that serves");
         }
-        // It is judged, and still there.
+        // The run has its verdict, and the cluster is still up.
         let verdict = fs::read_to_string(out.path().join("latest/verdict.json"));
         assert!(
             verdict
@@ -340,7 +340,7 @@ mod sweeps {
     }
 }
 
-/// Beside a run that failed there is then one other, smaller one.
+/// Shrinks a failed run, and checks that exactly one smaller run is kept next to it.
 fn becomes_smaller(run: &Path, out: &str) {
     let folder = run.to_string_lossy();
     let shrink = ["shrink", &folder, "--tries", "3"];
@@ -354,7 +354,7 @@ fn becomes_smaller(run: &Path, out: &str) {
         schedule.matches("\"at\"").count()
     };
     assert!(faults(other) < faults(run), "{}", smaller["shrunk"]);
-    // Both and `latest`.
+    // The folder has both runs, and `latest`.
     assert_eq!(fs::read_dir(out).expect("a folder").count(), 3);
 }
 
@@ -389,7 +389,7 @@ fn a_killed_harness_leaves_a_history_and_no_process() {
     .concat();
     let mut harness = start(&arguments);
     let history = history_with_lines(out.path(), 200).expect("a history");
-    // A fault may have one of them just now.
+    // A fault may have taken one of the nodes down just now.
     let all_run = || node_processes(out.path()).len() == 3;
     assert!(until(Duration::from_secs(20), all_run));
     harness.kill().expect("the harness lives");
@@ -401,7 +401,7 @@ fn a_killed_harness_leaves_a_history_and_no_process() {
     let (code, judged, stderr) = json(&["verify", history.to_str().unwrap()]);
     assert_eq!(code, 0, "{judged} {stderr}");
     assert!(judged["files"][0]["operations"].as_u64() > Some(50));
-    // What it did until then can be looked at.
+    // The HTML report still shows what the run did until the kill.
     let run = history.parent().unwrap().to_str().unwrap();
     let (code, told, stderr) = json(&["report", run]);
     assert_eq!(code, 0, "{stderr}");
@@ -442,7 +442,7 @@ mod long_sweeps {
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn every_workload_of_transactions_tells_a_right_version_from_a_wrong_one() {
-        // Reads without locks; in the other test writes have none from the vote on.
+        // This bug reads without locks. In the other test, writes have no locks from the vote on.
         let bug = "read-locks-let-go-at-execution";
         tells_apart("write-skew", bug, "isolation");
         tells_apart("bank", bug, "bank");

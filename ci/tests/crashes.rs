@@ -1,4 +1,4 @@
-//! `tribunal crashes`, on stores that are correct and on stores with one mistake each.
+//! Tests `tribunal crashes`, on stores that are correct and on stores with one mistake each.
 #![cfg(target_os = "linux")]
 
 use std::fs;
@@ -12,8 +12,8 @@ const SNAPSHOT_STORE: &str = include_str!("crashes.py");
 const LOG_STORE: &str = include_str!("crashes_log.py");
 const QUEUE_STORE: &str = include_str!("crashes_queue.py");
 
-/// Creates the store of `adapter new`, or one with this server and this way to keep data. Returns the
-/// words of a `crashes` on it.
+/// Creates the store of `adapter new`, or a store with this server and this way to keep data.
+/// Returns the words of a `crashes` on it.
 fn set_up(folder: &Path, store: Option<(&str, &str)>) -> Vec<String> {
     let system = folder.join("mine");
     if !system.exists() {
@@ -74,7 +74,8 @@ fn log_verdict(way: &str, flags: &[&str]) -> (i32, Value) {
     run(&set_up(folder.path(), Some((LOG_STORE, way))), flags)
 }
 
-/// Ends the search once each crash point has had the disk that loses all unsynced data.
+/// The flag that ends the search once each crash point has had the disk that loses all unsynced
+/// data.
 const ONE_ROUND: &[&str] = &["--one-round"];
 
 fn are_valid(ways: &[&str]) {
@@ -98,7 +99,8 @@ fn a_write_after_its_answer_is_lost_in_a_kill() {
     let flags = ["--kill", "--workload-only"];
     let (mut code, mut report) = run(&words, &flags);
 
-    // A write is held back for 5 ms. On a busy machine, many answers need longer to reach the history.
+    // A write is held back for 5 ms. On a busy host, many responses need longer to reach the
+    // history.
     if code == 0 {
         note_repetition("few --writes");
         set_writes(&mut words, 40);
@@ -148,7 +150,7 @@ fn a_recovery_that_fails_with_nothing_lost_is_blamed_and_no_write() {
 fn queue_verdict(unsynced: &str, flags: &[&str]) -> (i32, Value) {
     let folder = TestFolder::new();
     let mut words = set_up(folder.path(), Some((QUEUE_STORE, unsynced)));
-    // Enough for a dequeue that finds an element.
+    // Enough writes for a dequeue that finds an element.
     set_writes(&mut words, 8);
     run(
         &words,
@@ -156,8 +158,8 @@ fn queue_verdict(unsynced: &str, flags: &[&str]) -> (i32, Value) {
     )
 }
 
-/// Runs `crashes` on `crashes_log.py` with a line put before another, which makes it hang. Repeats
-/// it with a longer `--for` until it has come far enough.
+/// Runs `crashes` on `crashes_log.py`, with an extra line that makes the store hang. Repeats the
+/// command with a longer `--for` until it has come far enough.
 fn hanging_verdict(way: &str, hang: [&str; 2], is_enough: fn(&Value) -> bool) -> (i32, Value) {
     let [before, line] = hang;
     assert!(LOG_STORE.contains(before));
@@ -311,7 +313,7 @@ mod sweeps {
             .arg(format!("{kept}/start-n1.sh"))
             .output();
         assert!(String::from_utf8_lossy(&script.unwrap().stderr).contains("JSONDecodeError"));
-        // The disk decides, and not what was found before.
+        // The result comes from the disk, and not from the earlier finding.
         fs::write(format!("{kept}/nodes/1/data/db"), "{}").unwrap();
         let (_, again, stderr) = json(&["replay", kept]);
         assert!(
@@ -414,7 +416,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_queue_may_lose_only_the_element_of_a_dequeue_that_the_crash_cut_off() {
-        // A kill between the write of a dequeue and its answer takes the element away.
+        // A kill between the write of a dequeue and its response takes the element away.
         let (code, report) = queue_verdict("nothing", &["--kill"]);
         assert_eq!(code, 0, "{report}");
 

@@ -1,4 +1,4 @@
-//! stateright is the model checker, and `compact` must agree with it on every system.
+//! Tests that the engine `compact` agrees with stateright, the model checker, on every system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,10 +25,11 @@ fn a_check_that_runs_out_of_memory_proposes_to_spill() {
 mod long_sweeps {
     use super::*;
 
-    /// A system's smallest search is always compared, and its others up to this many states.
+    /// The maximum number of states of a compared search. A system's smallest search is always
+    /// compared.
     const STATES_MAX: u64 = 20_000;
 
-    /// The small searches of every system, as commands.
+    /// Returns the small searches of every system, as commands.
     fn small_searches() -> Vec<String> {
         let shipped = include_str!("../src/commands/check/searches.json");
         let shipped: BTreeMap<String, (u64, f64)> = serde_json::from_str(shipped).unwrap();
@@ -72,7 +73,7 @@ mod long_sweeps {
         }
     }
 
-    /// With one thread, both take the same way, and stop at the same state.
+    /// With one thread, both engines take the same path, and stop at the same state.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn both_engines_refute_the_wrong_versions_of_the_small_searches() {

@@ -1,4 +1,4 @@
-//! What whoever starts a run has settled before: signals and limits.
+//! Tests the signal settings and resource limits that a run inherits from its caller.
 
 use std::path::Path;
 
@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::support::{TestFolder, done, history_with_lines, node_processes, object, start_behind};
 
-/// Runs a campaign behind a shell's script; its exit code, its report and what
-/// it said.
+/// Runs a campaign from a shell that first runs `script`. Returns the exit code, the report and the
+/// messages.
 fn run(script: &str, clients: &str, out: &Path) -> (i32, Value, String) {
     let out = out.to_str().expect("a path");
     let calm = ["run", "raft", "--nodes", "3", "--faults", "none"];
@@ -47,7 +47,7 @@ fn what_cannot_fit_is_refused_before_anything_starts() {
     assert_eq!(runs.count(), 0);
 }
 
-/// The clients fit, and the connections that they come to need do not.
+/// The clients fit within the limit on open files, but the connections that they open later do not.
 #[test]
 fn a_lack_of_files_is_no_failure_of_the_system() {
     let out = TestFolder::new();
@@ -58,7 +58,7 @@ fn a_lack_of_files_is_no_failure_of_the_system() {
     assert!(node_processes(out.path()).is_empty());
 }
 
-/// On a switch, the program starts itself again.
+/// Tests with the virtual network, for which the program starts itself again.
 mod needs_switch {
     use super::*;
 
@@ -82,7 +82,7 @@ mod sweeps {
         assert!(!history.expect("a history").contains("open files"));
     }
 
-    /// As `nohup` starts it.
+    /// The run ignores SIGHUP, as under `nohup`.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_run_that_ignores_the_end_of_its_terminal_goes_on_to_a_verdict() {

@@ -1,4 +1,4 @@
-//! `tribunal verify` of the files of etcd's robustness tests.
+//! Tests `tribunal verify` on the files of etcd's robustness tests.
 
 use std::fs;
 
@@ -18,7 +18,7 @@ const REFUSED: i32 = 254;
 fn assert_code(expected: i32, calls: &[Call]) -> String {
     let mut text = String::new();
     for (place, (input, output)) in calls.iter().enumerate() {
-        // Go writes the fields in this order, by which the format is recognized.
+        // Go writes the fields in this order, by which the format is recognised.
         let (kind, call, end) = (&input["Type"], 2 * place + 1, 2 * place + 2);
         let mut rest = input.clone();
         rest.as_object_mut().unwrap().remove("Type");
@@ -61,7 +61,7 @@ fn unanswered((request, _): Call) -> Call {
     (request, json!({"Error": "context deadline exceeded"}))
 }
 
-/// A read that found these keys, each with its value and the revision of its last put.
+/// Returns a read that found these keys, each with its value and the revision of its last put.
 fn range(options: Value, found: &[(&str, &str, i64)], revision: i64) -> Call {
     let entry = |(key, value, modified): &(&str, &str, i64)| json!({"Key": key, "Value": {"Value": value}, "ModRevision": modified});
     let entries = Vec::from_iter(found.iter().map(entry));
@@ -138,7 +138,7 @@ fn a_transaction_without_an_answer_takes_effect_late_or_never_and_only_as_a_whol
 fn many_writes_without_an_answer_leave_a_verdict() {
     let mut calls = vec![put("k", "a", 2)];
     calls.extend((0..60).map(|number| unanswered(put("j", &number.to_string(), 0))));
-    // Some of them fill the gaps.
+    // Some of the writes without a response fill the gaps between revisions.
     calls.extend([put("k", "b", 6), put("k", "c", 10)]);
 
     assert_code(VALID, &[&calls[..], &[get("c", 10, 10)]].concat());

@@ -1,4 +1,4 @@
-//! `tribunal explore`, through the requests that its page sends.
+//! Tests `tribunal explore`, through the requests that its page sends.
 
 use std::io::{BufReader, Read, Write};
 use std::net::TcpStream;
@@ -38,7 +38,7 @@ fn actions(view: &Value) -> Vec<&str> {
     next.map(|it| text(&it[1]["action"])).collect()
 }
 
-/// The words of a command that the page shows, without the program.
+/// Returns the words of a command that the page shows, without the program.
 fn words(command: &str) -> Vec<&str> {
     command.split(' ').skip(1).collect()
 }
@@ -60,7 +60,7 @@ impl Explorer {
         serde_json::from_str(body).unwrap_or_else(|_| body.into())
     }
 
-    /// The data in the page.
+    /// Returns the data that the page embeds.
     fn setup(&self) -> Value {
         let (_, page) = fetch(&self.address, "/", "");
         let (_, data) = page.split_once("id=\"data\">").unwrap();
@@ -121,7 +121,7 @@ fn clicks_lead_to_two_leaders_and_the_commands_repeat_them() {
     assert!(replayed.stdout.contains("violates Election Safety"));
 }
 
-/// For each cell in the log of a node, whether it is durable, and whether it is committed.
+/// Returns, for each cell in the log of a node, whether it is durable and whether it is committed.
 fn log_of(view: &Value, node: usize) -> Vec<(bool, bool)> {
     let cells = items(&view["cards"][node]["log"]).iter();
     cells
@@ -142,7 +142,7 @@ fn an_entry_of_a_leader_becomes_durable_and_then_committed() {
         let mut cards = items(&view["cards"]).iter();
         let leader = cards.position(|card| card["is_leader"] == true).unwrap();
 
-        // One write, and then persists before messages, until its entry is committed.
+        // Make one write. Then prefer persists to messages, until its entry is committed.
         let mut stages = Vec::new();
         let mut wanted = &["asks"][..];
         while stages.last() != Some(&(true, true)) {
@@ -288,7 +288,7 @@ fn real_processes_take_the_steps_and_end_with_the_explorer() {
         assert_eq!(view["processes"]["differs"], Value::Null);
         view
     });
-    // Going back starts new processes. Then only the crash replaces one.
+    // Going back starts new processes. After that, only the crash replaces a process.
     let ids = |view: &Value| explorer.view(&view["path"])["processes"]["ids"].clone();
     let (early, late) = (ids(&before), ids(&after));
     assert_ne!(early["n1"], after["processes"]["ids"]["n1"]);

@@ -1,4 +1,4 @@
-//! `tribunal files` against a cluster that keeps running.
+//! Tests `tribunal files` against a cluster that keeps running.
 
 use std::fs;
 use std::io::BufReader;

@@ -1,8 +1,8 @@
-//! What a run must find beside a history that fits no order: a node that
-//! ends or panics unasked, and replicas that differ.
+//! Tests the findings of a run other than a non-linearizable history: a node that exits or panics
+//! unexpectedly, and replicas that differ.
 //!
-//! None of the wrong versions does these in every run. So these tests spoil a
-//! node from outside: they kill it, or rewrite its data while a fault keeps it down.
+//! No seeded bug causes these in every run. So these tests sabotage a node from outside: they kill
+//! it, or rewrite its data while a fault keeps it down.
 
 use std::path::Path;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use crate::up::UpSystem;
 
 /// Starts a cluster whose journals a test can open.
 fn raft_with_writes() -> UpSystem {
-    // The name of the cluster has the id of the harness, which a switch would change.
+    // The name of the cluster has the id of the harness, which the virtual network would change.
     let raft = UpSystem::raft("--net proxy");
     history_with_lines(raft.run().parent().unwrap(), 200).expect("a history");
     raft
@@ -34,7 +34,7 @@ fn journal_of_n2(raft: &UpSystem) -> Journal<Raft> {
     journal.expect("n2 is down, and its data is here")
 }
 
-/// Changes a write in the log of n2, which is down. Returns false if none has reached it.
+/// Changes a write in the log of n2, which is down. Returns false if no write has reached n2.
 fn spoil_write_of_n2(raft: &UpSystem) -> bool {
     let mut journal = journal_of_n2(raft);
     let mut entries = journal.durable().log.entries().to_vec();
@@ -51,14 +51,14 @@ fn spoil_write_of_n2(raft: &UpSystem) -> bool {
         return false;
     };
 
-    // A key that no client asks for, so that nothing covers it up.
+    // Use a key that no client asks for, so that no later write hides the change.
     *key = u64::from(u32::MAX);
     let persist = vec![Record::TruncateFrom(1), Record::Append(entries)];
     journal.append(&[persist]).expect("the disk is fine");
     true
 }
 
-/// What one checker concluded.
+/// Returns the result of one checker.
 fn check<'a>(report: &'a Value, checker: &str) -> &'a Value {
     let checks = report["checks"].as_array().expect("checks");
     let mine = checks.iter().find(|check| check["checker"] == checker);
@@ -115,8 +115,8 @@ fn a_node_that_somebody_else_ends_is_unknown() {
     );
 }
 
-/// A run without faults, one node of which gets a signal that its harness did
-/// not send: the exit code, and the report.
+/// Starts a run without faults, and sends one node a signal from outside the harness. Returns the
+/// exit code and the report.
 fn with_a_node_signalled(signal: Signal) -> (Option<i32>, Value) {
     let out: TestFolder = TestFolder::new();
     let path = out.path().to_string_lossy();

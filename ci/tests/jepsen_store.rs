@@ -1,11 +1,12 @@
-//! `verify` with the folder `store` of Jepsen and Maelstrom.
+//! Tests `verify` with the folder `store` of Jepsen and Maelstrom.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::support::{TestFolder, json};
 
-/// A transaction misses a write that had completed, which only real time forbids.
+/// A history in which a transaction misses a write that had completed, which only real time
+/// forbids.
 const STALE_READ: &str = "\
 {:type :invoke, :process 0, :f :txn, :value [[:append 1 5]]}
 {:type :ok, :process 0, :f :txn, :value [[:append 1 5]]}
@@ -15,7 +16,7 @@ const STALE_READ: &str = "\
 {:type :ok, :process 1, :f :txn, :value [[:r 1 [5]]]}
 ";
 
-/// The first read lags behind.
+/// A history of a counter whose first read lags behind.
 const LATE_COUNTER: &str = "\
 {:type :invoke, :process 0, :f :add, :value 2}
 {:type :ok, :process 0, :f :add, :value 2}
@@ -37,7 +38,7 @@ fn write_log(run: &Path, options: &str) {
     fs::write(run.join("jepsen.log"), log).unwrap();
 }
 
-/// The exit code, and the specification and the verdict of each history.
+/// Returns the exit code, and the specification and the verdict of each history.
 fn verify(path: &Path) -> (i32, Vec<String>) {
     let (code, answer, _) = json(&["verify", path.to_str().unwrap()]);
     let row = |file: &serde_json::Value| format!("{} {}", file["spec"], file["verdict"]);

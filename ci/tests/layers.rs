@@ -1,9 +1,9 @@
-//! The rules for the crates below `ci/` that their dependencies cannot express.
+//! Checks the rules for the crates below `ci/` that their dependencies cannot express.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The Rust files below a folder of `ci/`, each with its code: no comments, and no tests.
+/// Returns the Rust files below a folder of `ci/`, each with its code: no comments, and no tests.
 pub fn code_in(folder: &str) -> Vec<(PathBuf, String)> {
     let mut waiting = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
     let mut files = Vec::new();
@@ -82,7 +82,7 @@ fn a_step_either_has_processes_or_judges() {
     assert_absent(&["campaign/cluster", "campaign/conduct"], &["RunReport"]);
 }
 
-/// The compiler would accept these dependencies, because they close no circle.
+/// The compiler would accept these dependencies, because they form no cycle.
 #[test]
 fn the_judge_and_the_running_cluster_know_nothing_of_each_other() {
     assert_absent(

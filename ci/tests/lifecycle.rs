@@ -1,4 +1,5 @@
-//! A server has one life, however its manifest spells it and whichever command runs it.
+//! Tests that a server has the same life cycle, however its manifest describes it and whichever
+//! command runs it.
 
 mod needs_switch {
     use std::fs;
@@ -53,7 +54,7 @@ mod needs_switch {
         fs::write(manifest, text.replace(from, to)).unwrap();
     }
 
-    /// Cuts the power of all nodes under load, and returns the end of `up`.
+    /// Cuts the power of all nodes under load, and returns the exit code and the report of `up`.
     fn up_and_down(folder: TestFolder, nodes: u8) -> (i32, Value) {
         let system = UpSystem::start_in(
             folder,
@@ -69,7 +70,8 @@ mod needs_switch {
         system.ask("down")
     }
 
-    /// The exit codes are those of `run`, `up`, `crashes` and `adapter check`.
+    /// Asserts the exit codes of `run`, `up`, `crashes` and `adapter check`, for a store with this
+    /// flaw.
     fn assert_codes(flaw: &str, nodes: u8, expected: [i32; 4]) -> Vec<[(i32, Value); 4]> {
         let all_ends = SPELLINGS.map(|table| {
             let folder = store(table, flaw);
@@ -180,7 +182,7 @@ mod needs_switch {
         );
     }
 
-    /// The start has an hour, so it must end because its cause is known.
+    /// The start has a limit of an hour, so it can only end early because its cause is known.
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
     fn a_crash_loop_ends_the_start_with_its_last_error() {

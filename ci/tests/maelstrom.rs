@@ -1,4 +1,4 @@
-//! `tribunal run maelstrom`: nodes that speak JSON on standard input and output.
+//! Tests `tribunal run maelstrom`, whose nodes speak JSON on standard input and output.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -67,7 +67,7 @@ mod sweeps {
         );
         let (code, answer, _) = run("wrong.py", &["--workload", "echo"]);
         assert_eq!((code, &answer["checks"][0]["checker"]), (1, &"echo".into()));
-        // Three stores that do not talk to each other are not one.
+        // Three stores that do not talk to each other do not act as a single store.
         let three = ["-w", "lin-kv", "--node-count", "3"];
         let until_refuted = ["--time-limit", "60", "--stop-on-invalid"];
         let (code, answer, _) = run("node.py", &[&three[..], &until_refuted].concat());
@@ -85,7 +85,7 @@ mod sweeps {
         assert!(notes.contains("calls itself n0 is n3"), "{notes}");
         assert!(notes.contains("--log-stderr is not needed"), "{notes}");
         assert!(checks.contains("and 10 % must"), "{checks}");
-        // Some cas fail.
+        // Some cas operations fail.
         let (code, answer, _) = run("hub.py", &["--node-count", "1", "--availability", "total"]);
         assert_eq!(code, 1, "{answer}");
         assert!(answer["checks"].to_string().contains("Only "), "{answer}");

@@ -1,5 +1,5 @@
-//! The binary as it is used: one program of tests, so that the libraries are
-//! linked once.
+//! Tests the binary as users run it. All tests form one program, so that the libraries are linked
+//! once.
 
 mod adapters;
 mod advice;

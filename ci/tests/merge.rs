@@ -1,4 +1,4 @@
-//! `tribunal merge`: parts of a suite and of a check, as different machines leave them.
+//! Tests `tribunal merge` on parts of a suite and of a check, as different hosts leave them.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! Faults that are aimed at moments, and the soak that learns them, on a store that loses its data
-//! only if it is killed between two calls.
+//! Tests faults with trigger points, and the soak that learns these points, on a store that loses
+//! its data only if it is killed between two calls.
 #![cfg(target_os = "linux")]
 
 use std::fs;

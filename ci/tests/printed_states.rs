@@ -1,4 +1,4 @@
-//! `node.digest`, with nodes that only listen and commands that play their states.
+//! Tests `node.digest`, with nodes that only listen and commands that fake their states.
 #![cfg(target_os = "linux")]
 
 use std::fs;

@@ -1,4 +1,5 @@
-//! The habits of small Raft stores: fixed ports, flags for the first start, and followers that refuse.
+//! Tests the habits of small Raft stores: fixed ports, flags for the first start, and followers
+//! that refuse.
 
 mod needs_switch {
     use std::fs;

@@ -1,4 +1,4 @@
-//! Paths of the model checker, repeated by real processes.
+//! Tests that real processes can repeat the paths of the model checker.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 use crate::support;
 use crate::support::TestFolder;
 
-/// Four protocols, with crashes, sessions that break, clocks and lost writes among the steps.
+/// The seeded bugs of four protocols, with crashes, sessions that break, clocks and lost writes
+/// among the steps.
 const WRONG: [(&str, [&str; 5]); 4] = [
     (
         "raft",
@@ -53,7 +54,7 @@ const WRONG: [(&str, [&str; 5]); 4] = [
     ),
 ];
 
-/// The result of a check that refutes a wrong version.
+/// Returns the result of a check that finds a seeded bug.
 fn refuted(bug: &Value) -> Value {
     let word = |name: &str| bug[name].as_str().unwrap();
     let mut arguments = vec!["check", word("system"), "--bug", word("name")];
@@ -64,7 +65,8 @@ fn refuted(bug: &Value) -> Value {
     support::json(&arguments).1
 }
 
-/// Repeats the paths of the wrong versions of each system that are meant, and returns their number.
+/// Replays the counterexamples of the seeded bugs that `is_meant` selects, and returns their
+/// number.
 fn repeat(is_meant: impl Fn(&str, &str) -> bool) -> usize {
     let (_, listed, _) = support::json(&["list", "bugs"]);
     let mut of_systems: BTreeMap<&str, Vec<&Value>> = BTreeMap::new();

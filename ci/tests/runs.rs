@@ -1,5 +1,6 @@
-//! Whatever `check` takes, `run` takes: every protocol of the tests and the examples, as processes under
-//! the default faults. A word after `--` chooses the protocols whose names contain it.
+//! Tests that `run` accepts every protocol that `check` accepts. Every protocol of the tests and
+//! the examples runs as processes under the default faults. A word after `--` chooses the protocols
+//! whose names contain it.
 //!
 //! A run starts this very program as its nodes. So the program is Tribunal with one protocol if
 //! [`CHOSEN`] is set, and otherwise the test.
@@ -24,7 +25,7 @@ use tribunal::protocol::Replicated;
 use tribunal::protocol::objects::Consensus;
 use tribunal::{Registration, library, system};
 
-/// The variable with the place of a protocol in [`all`].
+/// The environment variable with the position of a protocol in [`all`].
 const CHOSEN: &str = "TRIBUNAL_TEST_PROTOCOL";
 
 /// The protocols that are wrong, or never serve, on purpose. Each has the exit codes that are right for it.
@@ -42,7 +43,7 @@ const NOT_VALID: [(&str, &[i32]); 7] = [
 /// The seeded bugs that only the properties of a run can find: in some state, and in the end.
 const FOUND_BUGS: [&str; 2] = ["passes-all", "removes-unobserved"];
 
-/// These examples need the crates of others.
+/// The examples that need third-party crates.
 const OWN_CRATES: [&str; 2] = ["omnipaxos", "tikv-raft"];
 
 fn all() -> Vec<Registration> {

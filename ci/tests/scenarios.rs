@@ -1,4 +1,5 @@
-//! Real runs report their scenarios, and the check after one ends the faults.
+//! Tests that real runs report their scenarios, and that the check after a scenario ends the
+//! faults.
 
 use std::fs;
 

@@ -1,4 +1,5 @@
-//! Scripts on real processes: the three answers of `replay`, and the way from a failure to a test.
+//! Tests scripts on real processes: the three results of `replay`, and the way from a failure to a
+//! test.
 
 mod steps;
 

@@ -1,4 +1,4 @@
-//! `tribunal serve`: runs as a local page.
+//! Tests `tribunal serve`, which shows runs as a local page.
 
 use std::fs;
 use std::io::BufReader;
@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::support::{Killed, TestFolder, address, fetch, spawn, tribunal};
 
-/// A folder with a run that has a verdict and one that has none.
+/// Serves a folder with a run that has a verdict and a run that has none.
 pub fn runs(folder: &Path) -> Killed {
     let judged = folder.join("runs/raft-0001-seed5");
     fs::create_dir_all(&judged).unwrap();
@@ -23,7 +23,7 @@ pub fn runs(folder: &Path) -> Killed {
     fs::write(cut.join("campaign.toml"), campaign).unwrap();
     let event =
         r#"{"index":0,"time":5000000000,"process":1,"type":"ok","f":"read","key":1,"value":2}"#;
-    // The last line is not whole.
+    // The last line is incomplete.
     fs::write(cut.join("history.jsonl"), format!("{{}}\n{event}\n{{\"ind")).unwrap();
     fs::write(folder.join("secret"), "outside").unwrap();
     symlink(folder.join("secret"), judged.join("link")).unwrap();
@@ -66,7 +66,7 @@ fn runs_are_served_and_nothing_outside_of_their_folder() {
     let long = format!("A: {}\r\n", "x".repeat(70 << 10));
     let (head, why) = fetch(&address, "/runs.json", &long);
     assert!(head.contains(" 431 ") && why.contains("64 KiB"), "{head}");
-    // A page of another name that leads here.
+    // A request under another host name, which resolves to this address, is refused.
     let (head, _) = fetch(&address, "/runs.json", "Host: runs.example\r\n");
     assert!(head.contains(" 403 "), "{head}");
 }

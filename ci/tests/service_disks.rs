@@ -1,4 +1,4 @@
-//! `crashes` and `adapter check` on a system of several services.
+//! Tests `crashes` and `adapter check` on a system of several services.
 #![cfg(target_os = "linux")]
 
 use std::fs;

@@ -1,4 +1,4 @@
-//! Systems of several services. `services.py` has their programs.
+//! Tests systems of several services. `services.py` has their programs.
 
 use std::fs;
 
@@ -54,7 +54,7 @@ impl Stack {
         Stack(folder)
     }
 
-    /// `flags` are separated by spaces.
+    /// Runs the stack. `flags` are separated by spaces.
     fn run(&self, flags: &str) -> (Done, Value) {
         let folder = self.0.path().to_str().unwrap();
         let mut words = vec![
@@ -153,7 +153,7 @@ mod needs_switch {
         let history = stack.read("history.jsonl");
         assert!(history.contains(r#""node":"app-3""#) && !history.contains(r#""node":"store""#));
 
-        // `depends-on` names `greeting`, and the switch has seen the rest.
+        // `depends-on` names `greeting`, and the virtual network has seen the other edges.
         let edges = report["edges"].as_array().unwrap().iter();
         let edges: Vec<_> = edges.map(|it| json!([it["from"], it["to"]])).collect();
         assert_eq!(

@@ -1,4 +1,4 @@
-//! `tribunal simulate` as a user types it.
+//! Tests `tribunal simulate` as a user types it.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ fn run_seeds(arguments: &[&str]) -> (i32, Value) {
     (code, object)
 }
 
-/// All but what depends on the machine's speed.
+/// Returns a report without the fields that depend on the host's speed.
 fn timeless(mut answer: Value) -> Value {
     let fields = answer.as_object_mut().expect("an object");
     fields.retain(|name, _| !name.contains("second"));
@@ -236,7 +236,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_transaction_that_never_ends_is_left_behind() {
-        // In some earlier seeds, its locks also stop all progress.
+        // In some earlier seeds, the transaction's locks also stop all progress.
         let bug = "--bug=in-doubt-nobody-is-asked";
         let (code, answer, _) = answered(&["simulate", "two-phase", bug, "--seeds=100..300"]);
         let mut properties = answer["properties"].as_array().unwrap().iter();

@@ -1,10 +1,10 @@
-//! `tribunal verify` of every kind of object, as histories come.
+//! Tests `tribunal verify` on every kind of object, in the forms in which histories come.
 
 use std::fs;
 
 use crate::support::{TestFolder, json, tribunal};
 
-/// A folder with this file in it, and its path.
+/// Returns a folder with this file in it, and the file's path.
 fn file(name: &str, text: &str) -> (TestFolder, String) {
     let folder = TestFolder::new();
     let path = folder.path().join(name);
@@ -13,8 +13,7 @@ fn file(name: &str, text: &str) -> (TestFolder, String) {
     (folder, path)
 }
 
-/// What is concluded of a file: the verdict, the specification, the format and
-/// the engine.
+/// Returns the result for a file: the verdict, the specification, the format and the engine.
 fn judged(path: &str, flags: &[&str]) -> [String; 4] {
     let (_, report, stderr) = json(&[&["verify", path], flags].concat());
     assert!(report["verdict"].is_string(), "no verdict: {stderr}");
@@ -22,7 +21,7 @@ fn judged(path: &str, flags: &[&str]) -> [String; 4] {
     ["verdict", "spec", "format", "engine"].map(|field| of(field).unwrap_or("none").to_owned())
 }
 
-/// What is said of a file that cannot be judged, with these flags.
+/// Returns the error for a file that cannot be checked with these flags.
 fn refused(path: &str, flags: &[&str]) -> String {
     let done = tribunal(&[&["verify", path], flags].concat());
     assert_eq!(done.code, 254, "{}{}", done.stdout, done.stderr);
@@ -37,8 +36,8 @@ fn is(name: &str, text: &str, flags: &[&str], verdict: &str, spec: &str, format:
 
 #[test]
 fn polylin_names_the_object() {
-    // The object, its specification, a beginning, and how it goes on well and
-    // not.
+    // Each case has the object, its specification, a beginning, a valid continuation and an invalid
+    // continuation.
     let objects = [
         (
             "stack",
@@ -159,8 +158,8 @@ fn limo_names_the_object() {
     }
 }
 
-/// By specification, operations `process f argument -> answer`, and one more
-/// that is right and one that is wrong.
+/// For each specification: operations as `process f argument -> answer`, a further operation that
+/// is right, and another that is wrong.
 const HISTORIES: &[(&str, &str, &str, &str)] = &[
     (
         "register",
@@ -290,7 +289,7 @@ const HISTORIES: &[(&str, &str, &str, &str)] = &[
     ),
 ];
 
-/// The events of operations, one after the other: who, how, what and with what.
+/// Returns the events of consecutive operations, each with its process, type, function and value.
 fn events(operations: &str) -> Vec<(String, &'static str, String, String)> {
     let mut events = Vec::new();
     for operation in operations.split("; ") {
@@ -315,7 +314,7 @@ fn an_engine_can_be_named() {
         let says = judged(&path, &["--check-engine", engine]);
         assert_eq!(says, [verdict, "queue", "polylin", engine]);
     }
-    // Names of before mean what took their place.
+    // Former names select the engines that replaced them.
     for engine in ["frontier", "beam", "relaxation", "windows"] {
         assert_eq!(judged(&path, &["--check-engine", engine])[0], "valid");
     }
@@ -342,7 +341,7 @@ fn flags_of_values_are_refused_where_they_say_nothing() {
     assert!(why.contains("--nil unknown is about"), "{why}");
     let why = refused(&path, &["--failed-cas", "observed"]);
     assert!(why.contains("--failed-cas is about"), "{why}");
-    // Knossos takes every null for what is not known.
+    // Knossos reads every null as an unknown value.
     let edn = "{:process 0, :type :invoke, :f :dequeue, :value nil}
 {:process 0, :type :ok, :f :dequeue, :value nil}\n";
     let (_folder, path) = file("h.edn", edn);
@@ -354,7 +353,7 @@ fn flags_of_values_are_refused_where_they_say_nothing() {
     let (_folder, path) = file("c.edn", &edn.replace("dequeue", "read"));
     let counter = ["--spec", "counter", "--nil", "unknown"];
     assert_eq!(judged(&path, &counter)[0], "valid");
-    // A counter that is not there yet.
+    // The counter does not exist yet.
     assert_eq!(judged(&path, &["--spec", "counter"])[0], "valid");
 }
 

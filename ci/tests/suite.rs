@@ -1,4 +1,4 @@
-//! `tribunal suite`, with commands that end at once.
+//! Tests `tribunal suite`, with commands that end at once.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::support::{
     until,
 };
 
-/// A suite whose entries judge two histories: one valid, one not.
+/// Writes a suite whose entries check two histories: one valid, one not.
 fn suite(folder: &Path, more: &str) -> String {
     let write = r#"{"process":0,"f":"write","value":1,"start":1,"end":2}"#;
     let read =
@@ -102,7 +102,7 @@ fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
         done.stdout
     );
     assert!(done.stderr.contains("tribunal verify"), "{}", done.stderr);
-    // What proves it, as in the report of `verify`.
+    // The counterexample is shown as in the report of `verify`.
     let proof = "write 1\n               line 2  3–4  process 1  read -> 2 (wrong)\n";
     assert!(done.stderr.contains(proof), "{}", done.stderr);
     let written = fs::read_to_string(&junit).unwrap();
@@ -110,12 +110,13 @@ fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
         written.contains("failures=\"2\"") && written.contains("hope &lt;1&gt;"),
         "{written}"
     );
-    // By tag the others alone; after the first failure nothing more.
+    // A tag selects only the other entries. With `--max-fail`, nothing runs after the first
+    // failure.
     let done = tribunal(&["suite", &path, "--out", &out, "--tag", "valid"]);
     assert_eq!(done.code, 0, "{}", done.stderr);
     let (code, said, _) = json(&["suite", &path, "--out", &out, "--max-fail", "1"]);
     assert_eq!((code, &said["items"][3]["verdict"]), (1, &"not run".into()));
-    // What was not run is no error.
+    // An entry that was not run is no error.
     let words = ["--max-fail", "1", "--junit", &junit];
     tribunal(&[&["suite", &path, "--out", &out][..], &words].concat());
     let written = fs::read_to_string(&junit).unwrap();
@@ -184,7 +185,7 @@ fn a_file_that_cannot_be_written_is_refused_at_once_and_takes_no_summary() {
         "{said}"
     );
     fs::remove_dir(&baseline).unwrap();
-    // It can be opened, and takes nothing.
+    // `/dev/full` can be opened, but every write fails.
     let full = tribunal(&["suite", &path, "--out", &out, "--junit", "/dev/full"]);
     assert_eq!(full.code, 254, "{}", full.stderr);
     assert!(full.stdout.contains("2 passed"), "{}", full.stdout);
@@ -222,7 +223,7 @@ fn what_runs_ends_with_its_suite_in_good_order() {
             let verdict = &object(&said.stdout)["items"][0]["verdict"];
             assert_eq!((said.code, verdict), (2, &"interrupted".into()));
         }
-        // It judged what there was, and its nodes are gone.
+        // The run has checked its history so far, and its nodes are gone.
         let limit = Duration::from_secs(20);
         assert!(until(limit, || out.join("latest/verdict.json").exists()));
         assert!(until(limit, || node_processes(&out).is_empty()));

@@ -1,5 +1,5 @@
-//! The suites in `ci/suites/`: each can be read, and the one of wrong versions has all
-//! that the catalogue has.
+//! Tests the suites in `ci/suites/`: each can be read, and the suite of seeded bugs has every bug
+//! of the catalogue.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -71,7 +71,7 @@ fn every_wrong_version_is_in_the_suite_of_bugs() {
     expect_file!["../suites/bugs.toml"].assert_eq(&text);
 }
 
-/// The number of states in a suite's baseline, for each `check` that must be valid.
+/// Returns the number of states in a suite's baseline, for each `check` that must be valid.
 fn recorded_states(suite: &str) -> BTreeMap<String, u64> {
     let read = |ending: &str| {
         let path = format!("{}/suites/{suite}.{ending}", env!("CARGO_MANIFEST_DIR"));
@@ -94,8 +94,8 @@ fn recorded_states(suite: &str) -> BTreeMap<String, u64> {
     states
 }
 
-/// `.ci/run all` holds the baseline of the smoke suite against the models. The regression suite takes
-/// too long for that, so its baseline is held against the other one.
+/// `.ci/run all` compares the baseline of the smoke suite with the models. The regression suite
+/// takes too long for that, so its baseline is compared with that of the smoke suite.
 #[test]
 fn the_regression_baseline_is_as_new_as_that_of_the_smoke_suite() {
     const REMEDY: &str = "run `suite ci/suites/regression.toml --tag models --save-baseline`";
@@ -161,7 +161,7 @@ mod sweeps {
             let path = file.unwrap().path();
             if path.extension().is_some_and(|kind| kind == "toml") {
                 let mut list = command(&["suite", "--list", "--format", "json"]);
-                // Suites name other files as one who types them at the root of the repository.
+                // Suites name other files relative to the root of the repository.
                 let listed = list.arg(&path).current_dir(folder.join("../..")).output();
                 let listed = done(&listed.expect("the binary runs"));
                 assert_eq!(listed.code, 0, "{}", listed.stderr);

@@ -1,11 +1,13 @@
-//! The first things that a new user reads: reports and help on one screen, and errors for slips.
+//! Tests the first things that a new user reads: reports and help on one screen, and errors for
+//! slips.
 
 use std::fs;
 use std::process::Command;
 
 use crate::support::{Done, TestFolder, command, done};
 
-/// Runs its arguments with a terminal as standard output, and prints what that terminal gets.
+/// A script that runs its arguments with a terminal as standard output, and prints what that
+/// terminal gets.
 const ON_TERMINAL: &str = r#"
 import os, subprocess, sys
 ours, theirs = os.openpty()
@@ -27,7 +29,7 @@ impl Workplace {
         Workplace(TestFolder::new())
     }
 
-    /// Has the example of `adapter new` in the folder `mine`.
+    /// Creates a workplace with the example of `adapter new` in the folder `mine`.
     fn with_system() -> Workplace {
         let place = Workplace::new();
         assert_eq!(place.run("adapter new mine").code, 0);
@@ -85,8 +87,8 @@ fn assert_narrow(text: &str) {
 fn assert_valid_on_one_screen(run: &Done) {
     assert_eq!(run.code, 0, "{}{}", run.stderr, run.stdout);
 
-    // No warning is left out, and a busy machine causes more of them than fit. `tribunal-judge` tests the
-    // whole screen of a run with the usual ones.
+    // No warning is left out, and a busy host causes more warnings than fit. `tribunal-judge` tests
+    // the whole screen of a run with the usual warnings.
     let lines: Vec<&str> = run.stdout.lines().collect();
     let from_summary = lines.iter().skip_while(|it| !it.starts_with("tested:"));
     let warnings = from_summary

@@ -1,5 +1,5 @@
-//! Runs that read everything in the end, and go on until they have tested something. The rules
-//! of their verdicts have their tests in `tribunal-judge`.
+//! Tests that runs read everything at the end, and go on until they have tested something. The
+//! rules of their verdicts have their tests in `tribunal-judge`.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::support::{TestFolder, is_invalid, json, json_until};
 
-/// The nodes do nothing: the driver has the data.
+/// A manifest whose nodes do nothing: the driver has the data.
 const MANIFEST: &str = r#"
 version = 1
 name = "thin"
@@ -31,8 +31,8 @@ command = ["python3", "{here}/driver.py", "{set:flaw}"]
 flaw = "none"
 "#;
 
-/// Both commands wait until an operation has met the nap. So the operation of a single client that
-/// is open at the beginning or the end of the fault has met it, too.
+/// The commands of the fault `nap`. Both wait until an operation has run into the nap. So a single
+/// client's operation that is open at the beginning or the end of the fault has been affected too.
 const NAP: &str = r#"
 cd "$(dirname "$0")"
 if [ "$1" = install ]; then
@@ -134,13 +134,14 @@ mod sweeps {
         assert_contains(&summary["reason"], "no fault explains");
     }
 
-    /// A node answers no read until the deadline, and the harness stands still for a part of that time.
+    /// A node responds to no read until the deadline, and the harness is stopped for a part of that
+    /// time.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_deadline_that_is_missed_for_lack_of_time_is_unknown() {
         let system = ThinSystem::new();
         let deadline = short_deadline(&system.0, "6s");
-        // For a switch, the harness would start again in a process group of its own.
+        // With the virtual network, the harness would start again in a process group of its own.
         let flags = &format!(
             "--time 2s --faults none --set flaw=hangs --net proxy --format json {deadline}"
         );
@@ -148,7 +149,7 @@ mod sweeps {
         let run = run.process_group(0).stdout(Stdio::piped());
         let mut run = run.stderr(Stdio::null()).spawn().unwrap();
 
-        // A machine that gives it two thirds of the time.
+        // Simulate a host that gives the harness two thirds of the time.
         let harness = Pid::from_raw(run.id() as i32);
         while run.try_wait().unwrap().is_none() {
             for (signal, millis) in [(Signal::SIGSTOP, 500), (Signal::SIGCONT, 1000)] {
@@ -202,7 +203,7 @@ mod sweeps {
         assert!(stderr.contains("the load goes on with a nap"), "{stderr}");
         assert_eq!(report["faults"][1]["effective"], true, "{report}");
 
-        // The plan in the run's folder has it, and can be repeated.
+        // The schedule in the run's folder has the added fault, and can be replayed.
         let run = report["run"].as_str().unwrap();
         let schedule = fs::read_to_string(Path::new(run).join("schedule.json")).unwrap();
         assert_eq!(schedule.matches("nap").count(), 2, "{schedule}");

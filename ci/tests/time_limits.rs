@@ -1,4 +1,4 @@
-//! `soak --for` ends whatever is under way. Each run here would otherwise take an hour.
+//! Tests that `soak --for` ends whatever is under way. Each run here would otherwise take an hour.
 
 use std::fs;
 
@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::support::{TestFolder, json, json_until, tribunal};
 
-/// The store of `adapter new`, with all the time that it wants.
+/// The store of `adapter new`, with time limits that never get in the way.
 struct Store {
     _folder: TestFolder,
     system: String,

@@ -1,4 +1,4 @@
-//! `tribunal up`, and the commands that act on its system.
+//! Tests `tribunal up`, and the commands that act on its system.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -18,13 +18,13 @@ use crate::support::{self, Killed, TestFolder, node_processes, object};
 pub struct UpSystem {
     pub process: Killed,
     output: BufReader<ChildStdout>,
-    /// The first line of its output.
+    /// The first line of the output of `up`.
     outline: Value,
     folder: TestFolder,
 }
 
 impl UpSystem {
-    /// `words` are separated by spaces, and run in `folder`.
+    /// Starts `up` in `folder`. `words` are separated by spaces.
     pub fn start_in(folder: TestFolder, words: &str) -> UpSystem {
         let mut command = support::command(&["up", "--until-eof", "--format", "json"]);
         command.args(words.split(' ')).current_dir(&folder);
@@ -55,7 +55,7 @@ impl UpSystem {
         (done.code, object(&done.stdout))
     }
 
-    /// The first fault of a command that succeeds.
+    /// Runs a command that must succeed, and returns its first fault.
     pub fn fault(&self, words: &str) -> Value {
         let (code, answer) = self.ask(words);
         assert_eq!(code, 0, "{words}: {answer}");
@@ -68,7 +68,7 @@ impl UpSystem {
         answer["error"].as_str().unwrap().to_owned()
     }
 
-    /// Sends a line to a node. The answer is empty if the connection breaks.
+    /// Sends a line to a node. The response is empty if the connection breaks.
     pub fn send(&self, node: &str, line: &str) -> String {
         let (_, port) = self.ask(&format!("port {node}"));
         let port = port["port"].as_u64().unwrap() as u16;
@@ -87,7 +87,8 @@ impl UpSystem {
         self.outline["run"].as_str().unwrap().into()
     }
 
-    /// Waits for more writes than can be open already, so that the run says something about the present faults.
+    /// Waits for more writes than can be open already, so that the run says something about the
+    /// current faults.
     fn await_writes(&self) {
         const OPEN_WRITES_MAX: usize = 30;
 
@@ -101,7 +102,7 @@ impl UpSystem {
         assert!(support::until(Duration::from_secs(60), || count_writes() >= enough));
     }
 
-    /// The exit code of `up`, and its last line.
+    /// Waits for `up` to end, and returns its exit code and its last line.
     pub fn await_end(&mut self) -> (i32, Value) {
         let report = next_object(&mut self.output);
         (self.process.0.wait().unwrap().code().unwrap(), report)
@@ -253,7 +254,7 @@ mod needs_switch {
     fn a_fault_without_effect_makes_the_run_unknown_unless_it_is_optional() {
         for (flag, expected) in [("", 2), (" --optional", 0)] {
             let stack = start_stack("");
-            // Another fault of its kind makes up for nothing.
+            // An effective fault of the same kind does not make up for a fault without effect.
             stack.fault("fault client-cut app-1 store");
             stack.send("app-1", "read a");
             stack.fault("heal");
@@ -345,7 +346,8 @@ mod sweeps {
             if is_signalled {
                 kill(Pid::from_raw(raft.process.0.id() as i32), Signal::SIGINT).unwrap();
 
-                // The input closes while the run is judged, which is no second Ctrl-C.
+                // The input closes while the run is being checked, which must not count as a second
+                // Ctrl-C.
                 let have_nodes_ended = || node_processes(raft.folder.path()).is_empty();
                 assert!(support::until(Duration::from_secs(60), have_nodes_ended));
             }
@@ -373,7 +375,7 @@ mod sweeps {
                 .contains("several systems are up")
         );
 
-        // The second one is still the latest run.
+        // The second system is still the latest run.
         first.ask(&format!("down --run {}", second.run().display()));
         second.await_end();
         assert_eq!(first.fault("fault pause n1")["in_place"], true);

@@ -1,4 +1,4 @@
-//! What is typed wrongly is refused in one clear error, and nothing else.
+//! Tests that a wrong command line is refused with one clear error, and no other output.
 
 use std::io::BufReader;
 use std::net::TcpListener;
@@ -11,7 +11,8 @@ use tribunal_nemesis::FaultKind;
 
 use crate::support::{TestFolder, command, done, interrupted, json, object, said, tribunal};
 
-/// Codes 254 go with an error of a few lines, and an object that has it.
+/// Asserts that a command exits with 254, with an error of a few lines and an object that contains
+/// this error.
 #[track_caller]
 fn refused(arguments: &[&str], says: &str) {
     let (code, object, stderr) = json(arguments);
@@ -190,7 +191,7 @@ fn a_campaign_file_takes_what_flags_take() {
     let folder = TestFolder::new();
     let campaign = folder.path().join("campaign.toml");
     let campaign = campaign.to_str().unwrap();
-    // Each as far as the system, which there is not.
+    // Each file is accepted as far as the system, which does not exist.
     for faults in ["\"kill,partition\"", "\"none\"", "[\"kill\"]"] {
         std::fs::write(campaign, format!("system = \"rafft\"\nfaults = {faults}\n")).unwrap();
         refused(&["run", "--campaign", campaign], "did you mean `raft`?");
@@ -204,7 +205,7 @@ fn a_campaign_file_takes_what_flags_take() {
 
 #[test]
 fn a_shell_learns_the_names_that_there_are() {
-    // fish is told of the values of flags alone.
+    // fish gets only the values of flags.
     for (shell, names) in [
         (
             "bash",
@@ -231,7 +232,7 @@ fn a_shell_learns_the_names_that_there_are() {
     assert!(page.contains("fault\\-interval"));
 }
 
-/// As bash asks what it sourced.
+/// The test calls the completion function as bash does.
 #[test]
 fn of_several_faults_the_last_is_completed() {
     let script = "source <(\"$0\" completions bash)
@@ -411,7 +412,7 @@ mod sweeps {
         assert_eq!(code, 0, "{whole}");
         assert_eq!(whole["go_on"], Value::Null);
         let (_, at_once, _) = json(&asked[..asked.len() - 2]);
-        // Which recovery paths are found first depends on the order, but what is judged does not.
+        // The order decides which recovery paths are found first, but not which states are checked.
         for field in ["/states/generated", "/states/unique", "/exemptions"] {
             assert_eq!(
                 whole.pointer(field).unwrap(),
@@ -432,7 +433,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn ctrl_c_ends_a_check_in_unknown_with_what_was_covered() {
-        // Far more than anybody would wait for.
+        // These bounds take far longer than any test could wait.
         let (code, answer) =
             interrupted(&["check", "raft", "--elections", "6", "--operations", "3"]);
         assert_eq!(code, 2, "{answer}");

@@ -1,6 +1,6 @@
-//! Histories as people bring them, one of each kind, with the exit codes that are
-//! right: `user_histories.json`, and `jepsen_histories.json` for the conventions of Jepsen and
-//! Maelstrom.
+//! Tests histories as people bring them, one of each kind, against their expected exit codes. The
+//! cases are in `user_histories.json`, and in `jepsen_histories.json` for the conventions of Jepsen
+//! and Maelstrom.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,27 +15,27 @@ use crate::support::{TestFolder, tribunal};
 #[derive(Deserialize)]
 struct Case {
     name: String,
-    /// What it is called; with a folder, that is given.
+    /// The name of the file. If the name includes a folder, that folder is passed to `verify`.
     file: String,
     text: String,
     args: Vec<String>,
     codes: Vec<i32>,
     why: String,
-    /// What must stand in the answer.
+    /// The texts that the output must contain.
     #[serde(default)]
     says: Vec<String>,
-    /// What must not stand there.
+    /// The texts that the output must not contain.
     #[serde(default)]
     hides: Vec<String>,
 }
 
-/// The bytes of a file, as its name or its beginning say.
+/// Returns the bytes of a case's file, encoded as its name or the beginning of its text says.
 fn bytes(case: &Case) -> Vec<u8> {
     if let Some(text) = case.text.strip_prefix("utf-16:") {
         let units = text.encode_utf16().flat_map(u16::to_le_bytes);
         return [0xff, 0xfe].into_iter().chain(units).collect();
     }
-    // Western Europe's page has these letters where Unicode has them.
+    // The Windows code page for Western Europe has these letters where Unicode has them.
     if let Some(text) = case.text.strip_prefix("windows:") {
         return text.chars().map(|letter| letter as u8).collect();
     }
@@ -47,7 +47,7 @@ fn bytes(case: &Case) -> Vec<u8> {
     packed.finish().unwrap()
 }
 
-/// The verdicts of the command lines that a question offers.
+/// Returns the verdicts of the command lines that a question offers.
 fn offered_verdicts(said: &str) -> BTreeSet<&str> {
     let words = said
         .lines()

@@ -1,4 +1,5 @@
-//! Large values, maintenance, pressure, watches and swarms, on a store with mistakes that need them.
+//! Tests large values, maintenance, bursts of contention, watches and swarms, on a store with
+//! mistakes that need them.
 #![cfg(target_os = "linux")]
 
 use std::fs;
@@ -57,7 +58,7 @@ impl Store {
         words
     }
 
-    /// The report of a run without faults that has this exit code.
+    /// Returns the report of a run without faults, which must have the exit code `expected`.
     fn run(&self, flags: &str, expected: i32) -> Value {
         let flags = format!("--faults none {flags}");
         let is_enough = |report: &Value| expected == 0 || is_invalid(report);

@@ -1,4 +1,4 @@
-//! `tribunal verify`, as it is typed.
+//! Tests `tribunal verify` as a user types it.
 
 use std::fs;
 use std::path::Path;
@@ -11,7 +11,7 @@ const WRITE: &str = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"writ
 {"index":1,"time":1,"process":0,"type":"ok","f":"write","value":1}
 "#;
 
-/// A folder of runs: one whose history is valid, though the run was not.
+/// Creates a folder with one run, whose history is valid although the run was not.
 fn runs() -> (TestFolder, String) {
     let out = TestFolder::new();
     let run = out.path().join("raft-0001-seed5");
@@ -104,7 +104,7 @@ fn one_file_that_cannot_be_read_leaves_the_others_judged() {
         ("valid".into(), true)
     );
     assert!(of(1, "error").is_string() && of(2, "error").is_string());
-    // One that is invalid counts, whatever became of the others.
+    // An invalid file decides the verdict, whatever became of the other files.
     let wrong = Path::new(&path).join("wrong.edn");
     fs::write(
         &wrong,
@@ -132,7 +132,7 @@ fn an_object_tells_of_every_error() {
     }
 }
 
-/// What is said of a history of these calls, with these flags.
+/// Returns the exit code and the output for a history of these calls, with these flags.
 fn said(calls: &[&str], flags: &[&str]) -> (i32, String) {
     let (_folder, path) = file("calls.json", &calls.join("\n"));
     let done = tribunal(&[&["verify", &path], flags].concat());
@@ -150,7 +150,7 @@ fn what_is_not_clear_is_asked() {
     assert!(code == 0 && why.contains("checked as set"), "{why}");
     let missed = [all[0], &all[1].replace("[1]", "[]")];
     assert_eq!(said(&missed, &[]).0, 1);
-    // A number beside the same as text hides a stale read.
+    // A number next to the same number as text hides a stale read.
     let mixed = [
         r#"{"process":0,"f":"write","key":1,"value":5,"start":1,"end":2}"#,
         r#"{"process":1,"f":"read","key":"1","value":null,"start":3,"end":4}"#,
@@ -178,7 +178,7 @@ fn what_is_not_clear_is_asked() {
     assert!(code == 2 && why.contains("--order time"), "{why}");
     assert_eq!(said(&back, &["--order", "file"]).0, 0);
     assert_eq!(said(&back, &["--order", "time"]).0, 1);
-    // Where it does not matter, nobody is asked.
+    // If the order does not affect the verdict, there is no question.
     assert_eq!(said(&back[..4], &[]).0, 0);
 }
 
@@ -211,7 +211,8 @@ fn a_pipe_is_read_once_and_not_waited_for_too_long() {
         scope.spawn(|| fs::write(pipe, stale("1")).expect("a reader"));
         assert_eq!(tribunal(&["verify", pipe]).code, 0);
     });
-    // This end stays open until the verdict is there. Opened for both, it waits for no reader.
+    // This end stays open until the verdict is there. It is opened for reading and writing, so that
+    // it waits for no reader.
     let open = fs::File::options().read(true).write(true).open(pipe);
     let mut open = open.expect("a pipe");
     std::io::Write::write_all(&mut open, stale("1").as_bytes()).expect("it has room");
@@ -225,7 +226,7 @@ fn one_answer_is_taken_and_not_asked_for() {
     let increment = r#"{"process":0,"f":"increment","value":1,"start":1,"end":2}"#;
     let read =
         |value: &str| format!(r#"{{"process":1,"f":"read","value":{value},"start":3.5,"end":4}}"#);
-    // A fraction makes seconds of all, and 1.0 is a whole number.
+    // One fraction makes all times seconds, and 1.0 is a whole number.
     let (code, why) = said(&[increment, &read("1.0")], &[]);
     assert!(code == 0 && why.contains("checked as counter"), "{why}");
     assert_eq!(said(&[increment, &read("0")], &[]).0, 1);
@@ -235,7 +236,7 @@ fn one_answer_is_taken_and_not_asked_for() {
         code == 254 && why.contains("did you mean `write`?"),
         "{why}"
     );
-    // A table whose ends nobody finds would make anything valid.
+    // A table whose end column is not found would make anything valid.
     let endless = [increment, &read("0")].map(|call| call.replace("end", "gone"));
     let (code, why) = said(&[&endless[0], &endless[1]], &[]);
     assert!(code == 2 && why.contains("--field gone=end"), "{why}");
@@ -275,7 +276,7 @@ fn the_traces_of_a_run_without_any_are_asked_for_in_vain() {
     assert_eq!(done.code, 254, "{}", done.stderr);
 }
 
-/// A folder with this file in it, and its path.
+/// Returns a folder with this file in it, and the file's path.
 fn file(name: &str, text: &str) -> (TestFolder, String) {
     let folder = TestFolder::new();
     let path = folder.path().join(name);
@@ -284,7 +285,7 @@ fn file(name: &str, text: &str) -> (TestFolder, String) {
     (folder, path)
 }
 
-/// What is concluded of a file, with these flags, and how it was read.
+/// Returns the verdict of a file with these flags, and the format in which it was read.
 fn verdict(path: &str, flags: &[&str]) -> (String, String) {
     let (_, report, stderr) = json(&[&["verify", path], flags].concat());
     let of = |field: &str| report["files"][0][field].as_str().map(str::to_owned);
@@ -292,14 +293,14 @@ fn verdict(path: &str, flags: &[&str]) -> (String, String) {
     both.unwrap_or_else(|| panic!("no verdict: {stderr}"))
 }
 
-/// What is said of a file that cannot be judged, with these flags.
+/// Returns the error for a file that cannot be checked with these flags.
 fn refused(path: &str, flags: &[&str]) -> String {
     let done = tribunal(&[&["verify", path], flags].concat());
     assert_eq!(done.code, 254, "{}{}", done.stdout, done.stderr);
     done.stderr
 }
 
-/// What is said of a file whose readings have different verdicts.
+/// Returns the output for a file whose possible readings have different verdicts.
 fn asked(path: &str, flags: &[&str]) -> String {
     let done = tribunal(&[&["verify", path], flags].concat());
     assert_eq!(done.code, 2, "{}{}", done.stdout, done.stderr);
@@ -393,14 +394,14 @@ fn flags_of_values_outrank_the_header_and_are_refused_where_they_say_nothing() {
     }
 }
 
-/// A read of what was overwritten before it began, as `seen` has it.
+/// Returns a history with a write, and then a read that returns `seen`.
 fn stale(seen: &str) -> String {
     let read = r#"{"index":2,"time":2,"process":1,"type":"invoke","f":"read"}
 {"index":3,"time":3,"process":1,"type":"ok","f":"read","value":"#;
     format!("{HEADER}\n{WRITE}{read}{seen}}}\n")
 }
 
-/// Writes that each are read, and a last read of `seen`.
+/// Returns a history of writes that are each read, and a last read of `seen`.
 fn long_history(seen: u64) -> String {
     let mut calls = Vec::new();
     for value in 1..=2_000 {
@@ -423,7 +424,7 @@ fn long_history(seen: u64) -> String {
     text
 }
 
-/// A name that a shell and a terminal would obey.
+/// A file name with characters that a shell and a terminal would interpret.
 const NASTY: &str = "-a $(touch OWNED) it's\u{1b}[2J\u{202e}.jsonl";
 
 #[test]
@@ -460,7 +461,7 @@ fn a_line_to_type_again_does_the_same_whatever_a_file_is_called() {
     assert!(!folder.path().join("OWNED").exists());
 }
 
-/// The data that a page embeds.
+/// Returns the data that a page embeds.
 fn drawn(page: &Path) -> serde_json::Value {
     let text = fs::read_to_string(page).expect("a page");
     assert!(text.starts_with("<!doctype html>"), "{text}");
@@ -482,7 +483,7 @@ fn what_is_refuted_is_drawn_on_a_page() {
     assert_eq!(data["operations"][0]["label"], "write 1");
     assert_eq!(data["operations"][1]["label"], r#"read -> "</script>""#);
     assert_eq!(data["witness"]["refuted"]["invoked"], 2);
-    // One's own page is written over, and nothing else.
+    // Tribunal overwrites its own HTML report, and no other file.
     let (code, report, stderr) = json(&["verify", &path, "--html", &html]);
     assert_eq!(code, 1, "{stderr}");
     assert_eq!(report["files"][0]["page"], html.as_str());
@@ -571,7 +572,7 @@ fn every_history_is_judged_by_what_its_operations_show() {
         "{:process 0, :type :invoke, :f :read, :value nil}
          {:process 0, :type :ok, :f :read, :value {0 5, 1 16}}",
     );
-    // The first read tells the total, if nothing else does.
+    // The first read gives the total, if nothing else does.
     assert_eq!(verdict(&path, &[]).0, "valid");
     let accounts = ["--initial", r#"{"0":10,"1":10}"#];
     assert_eq!(verdict(&path, &accounts).0, "invalid");
@@ -596,7 +597,7 @@ fn every_history_is_judged_by_what_its_operations_show() {
     let invalid = ("invalid".to_owned(), "json".to_owned());
     assert_eq!(verdict(&path, &[]), invalid);
 
-    // One lock may be taken again by its holder, another not.
+    // One kind of lock may be taken again by its holder, and another kind may not.
     let twice = "{:process 0, :type :invoke, :f :acquire}\n{:process 0, :type :ok, :f :acquire}\n";
     let (_folder, path) = file("m.edn", &twice.repeat(2));
     let why = asked(&path, &[]);
@@ -631,7 +632,7 @@ fn a_history_is_the_same_in_another_format() {
     ];
     let (code, report, stderr) = json(&convert);
     assert_eq!((code, &report["events"]), (0, &4.into()), "{stderr}");
-    // What Knossos means by nil went into the header.
+    // The header records what Knossos means by nil.
     assert_eq!(
         verdict(&lines, &[]),
         ("valid".to_owned(), "jsonl".to_owned())
@@ -641,13 +642,13 @@ fn a_history_is_the_same_in_another_format() {
     let edn = to("again.edn");
     fs::write(&edn, &again.stdout).expect("the folder is mine");
     assert_eq!(verdict(&edn, &[]), ("valid".to_owned(), "edn".to_owned()));
-    // Nothing is written over, and stdout is one object or a history.
+    // No file is overwritten, and stdout is either one object or a history.
     assert_eq!(tribunal(&convert).code, 254);
     assert_eq!(json(&["convert", &lines, "--to", "edn"]).0, 254);
 }
 
-/// Two clients that see the same two writes in different orders, and one that
-/// reads what was replaced before it began.
+/// A history of two clients that see the same two writes in different orders, and a client that
+/// reads a value that was replaced before it began.
 const DISAGREE: &str = r#"{:process 0, :type :invoke, :f :write, :key :x, :value 1}
 {:process 0, :type :ok, :f :write, :key :x, :value 1}
 {:process 1, :type :invoke, :f :write, :key :x, :value 2}
@@ -789,7 +790,7 @@ fn an_unknown_verdict_names_its_limit_and_the_flag_that_raises_it() {
         memory.contains("--check-memory") && !memory.contains("--check-timeout"),
         "{memory}"
     );
-    // What did not run out stays as it was typed.
+    // The limit that was not reached stays as it was typed.
     let both = again(
         &["--check-timeout", "1ns", "--check-memory", "64MiB"],
         "the time limit",
@@ -799,8 +800,8 @@ fn an_unknown_verdict_names_its_limit_and_the_flag_that_raises_it() {
 
 #[test]
 fn what_reads_do_not_tell_is_unknown_with_the_reason() {
-    // Both clients wrote the same value: which one was seen is not told, and
-    // no order of all explains the read of nothing.
+    // Both clients wrote the same value, so the reads do not show which write they saw. No order of
+    // all operations explains the read of nil.
     let repeated = DISAGREE.replace(":value 2}", ":value 1}").replacen(
         "{:process 3, :type :ok, :f :read, :key :x, :value 1}",
         "{:process 3, :type :ok, :f :read, :key :x, :value nil}",
@@ -1076,12 +1077,12 @@ fn a_register_that_may_have_begun_at_0_is_asked_about() {
     }
     assert_eq!(verdict(&path, &["--initial", "0"]).0, "valid");
     assert_eq!(verdict(&path, &["--initial", "null"]).0, "invalid");
-    // What is wrong either way is wrong.
+    // A history that is invalid under both readings is invalid.
     let (_folder, path) = file("h.csv", &format!("{text}a,read,0,7,8\n"));
     assert_eq!(verdict(&path, &[]).0, "invalid");
 }
 
-/// Who did what is asked where the verdict depends on it, and nowhere else.
+/// The column of clients is asked about only if the verdict depends on it.
 #[test]
 fn a_column_of_clients_may_have_any_name() {
     let lock = "user,op,status,start,end\na,acquire,ok,1,2\nb,release,ok,3,4\n";
@@ -1127,7 +1128,7 @@ fn a_column_of_clients_may_have_any_name() {
             "{words:?}: {said}"
         );
     }
-    // A lock that gives out no token is none that does.
+    // A lock that gives out no token is not offered as a fenced lock.
     let (_folder, path) = file("h", lock);
     assert!(!asked(&path, &[]).contains("fenced-lock"));
 }

@@ -1,4 +1,5 @@
-//! The processor time and the peak memory of other programs, and a table of their ratios.
+//! Measures the processor time and the peak memory of other programs, and prints a table of their
+//! ratios.
 
 use std::process::{Command, ExitCode, Stdio};
 
@@ -6,7 +7,7 @@ use anyhow::{Context, ensure};
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
-/// The program of the benchmark.
+/// The path of the benchmark's own program.
 pub const ITSELF: &str = "/proc/self/exe";
 
 /// The first argument with which the benchmark measures another program, and does nothing else.
@@ -48,8 +49,8 @@ pub fn main(benchmark: fn(&[&str]) -> anyhow::Result<ExitCode>) -> anyhow::Resul
     }
 }
 
-/// Two programs take turns, because the speed of shared cores changes within a minute. The pair with the
-/// median ratio of times counts.
+/// Measures two programs in turns, because the speed of shared cores changes within a minute.
+/// Returns the pair with the median ratio of times.
 pub fn median_pair(
     rounds: usize,
     mut one: impl FnMut() -> anyhow::Result<Cost>,
@@ -65,7 +66,7 @@ pub fn median_pair(
     Ok(pairs[rounds / 2])
 }
 
-/// The cost of a command, which must end with this exit code.
+/// Returns the cost of a command, which must end with the exit code `expected`.
 pub fn measure(command: &[&str], expected: i32) -> anyhow::Result<Cost> {
     let output = Command::new(ITSELF).arg(MEASURE).args(command).output()?;
     let failure = || {
@@ -79,7 +80,8 @@ pub fn measure(command: &[&str], expected: i32) -> anyhow::Result<Cost> {
     Ok(Cost { seconds, megabytes })
 }
 
-/// The system reports only the largest of a process's children, so each command has its own parent.
+/// Runs a command, and prints its cost. The system reports only the largest of a process's
+/// children, so each command has its own parent.
 fn print_cost(program: &str, words: &[&str]) -> anyhow::Result<ExitCode> {
     let status = Command::new(program)
         .args(words)

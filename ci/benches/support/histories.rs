@@ -8,19 +8,22 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-/// Jepsen's usual test of registers has these many values, keys at a time, and operations on a key.
+/// The number of values in Jepsen's usual test of registers. The next two constants also come from
+/// that test: the keys at a time, and the operations on a key.
 const VALUES: u64 = 5;
 const ACTIVE_KEYS: u64 = 6;
 const OPERATIONS_PER_KEY: u64 = 300;
 
-/// A list then gets about 32 elements.
+/// The number of transactions on a key. A list then gets about 32 elements.
 const TRANSACTIONS_PER_KEY: u64 = 16;
 const STEPS: usize = 4;
 
-/// A call of one of 16 clients then takes 0.16 ms, as it does with Redis on loopback.
+/// The rate of events. A call of one of 16 clients then takes 0.16 ms, as it does with Redis on
+/// loopback.
 const EVENTS_PER_MILLISECOND: u64 = 200;
 
-/// No client writes this value or a higher one, except for the violation.
+/// The lowest value that is reserved for the violation. No other client writes it, or a higher
+/// value.
 const RARE: u64 = 2_000_000_000;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -37,9 +40,9 @@ pub enum Notation {
     Jsonl,
     Edn,
     Calls,
-    /// The same with a coarse clock.
+    /// Calls with the times of a coarse clock.
     CallsInMilliseconds,
-    /// The same with a duration in place of each end.
+    /// Calls with a coarse clock, and a duration in place of each end.
     CallsWithDurations,
 }
 
@@ -50,7 +53,8 @@ pub struct Shape {
     pub operations: u64,
     pub clients: usize,
     pub has_peeks: bool,
-    /// After so many operations, a further client writes twice and then reads its first value.
+    /// The number of operations after which a further client writes twice and then reads its first
+    /// value.
     pub violation_after: Option<u64>,
 }
 
@@ -61,7 +65,7 @@ struct Call {
     /// The argument, and later the response.
     value: Value,
     start: u64,
-    /// Set once it has taken effect.
+    /// The outcome, which is set once the call has taken effect.
     outcome: Option<&'static str>,
 }
 
@@ -210,7 +214,8 @@ impl<W: Write> Generator<W> {
         ])
     }
 
-    /// The read takes effect before the second write, and is recorded after it.
+    /// Writes the violation: a read that takes effect before the second write, and is recorded
+    /// after it.
     fn violate(&mut self, process: usize) -> io::Result<()> {
         let key = self.draw_key();
         let [first, second, read] = match self.shape.object {
@@ -238,7 +243,8 @@ impl<W: Write> Generator<W> {
         self.write_event(process, &stale)
     }
 
-    /// A call with a rounded duration may have lasted a tick longer, so the next one must begin later to follow it.
+    /// Lets extra time pass. A call with a rounded duration may have lasted a tick longer, so the
+    /// next call must begin later to follow it.
     fn outlast_rounding(&mut self) {
         if self.shape.notation == Notation::CallsWithDurations {
             self.events += 3 * EVENTS_PER_MILLISECOND;

@@ -15,11 +15,11 @@ use tribunal_nemesis::ports::{self, PortLease};
 
 const NODES: u8 = 3;
 
-/// A cluster that takes no write for so long is broken.
+/// The time without a successful write after which a cluster counts as broken.
 const PATIENCE: Duration = Duration::from_secs(30);
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 
-/// Large numbers take their full size on the disk.
+/// The first key. Keys and values are large, so that they take their full size on the disk.
 const FIRST_KEY: u64 = 1 << 62;
 const VALUE: i64 = 1 << 61;
 
@@ -27,13 +27,13 @@ pub struct Cluster {
     program: String,
     system: String,
     processes: Vec<Child>,
-    /// Those for peers, then those for clients.
+    /// The ports for peers, followed by the ports for clients.
     ports: Vec<PortLease>,
     folder: TempDir,
 }
 
 impl Cluster {
-    /// Starts no node.
+    /// Plans a cluster, and starts no node.
     pub fn new(program: &str, system: &str) -> anyhow::Result<Cluster> {
         Ok(Cluster {
             program: program.to_owned(),
@@ -75,7 +75,7 @@ impl Cluster {
         }
     }
 
-    /// `None` if the node does not answer.
+    /// Returns the position that a node has applied, or `None` if the node does not respond.
     pub fn applied(&self, node: u8) -> Option<u64> {
         status(self.client_address(node))?["applied"].as_u64()
     }
@@ -155,7 +155,7 @@ impl Writer {
     }
 }
 
-/// The processor time of all nodes that have ended.
+/// Returns the processor time of all nodes that have ended.
 pub fn seconds_of_children() -> anyhow::Result<f64> {
     let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
     let time = usage.user_time() + usage.system_time();

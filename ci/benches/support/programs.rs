@@ -9,7 +9,7 @@ use serde_json::Value;
 
 pub const NEW: &str = env!("CARGO_BIN_EXE_tribunal");
 
-/// The report of a command that must be valid, and its processor time.
+/// Runs a command that must be valid, and returns its report and its processor time.
 pub fn measure(program: &str, words: &[&str]) -> anyhow::Result<(Value, f64)> {
     finish(start(program, words)?)
 }
@@ -23,7 +23,8 @@ pub fn start(program: &str, words: &[&str]) -> anyhow::Result<Child> {
         .with_context(|| format!("cannot run {program}"))
 }
 
-/// The time of a child counts when it is waited for, so others may run next to it.
+/// Waits for a child, and returns its report and its processor time. A child's time is only counted
+/// when it is waited for, so other children may run next to it.
 pub fn finish(child: Child) -> anyhow::Result<(Value, f64)> {
     let before = seconds_of_children()?;
     let done = child.wait_with_output()?;

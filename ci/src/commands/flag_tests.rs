@@ -1,4 +1,4 @@
-//! A flag means the same in every command, and its former spellings keep working.
+//! Tests that a flag means the same in every command, and that its former spellings keep working.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use clap::{Arg, Command, CommandFactory};
 
 use super::Cli;
 
-/// The flags in the help, each with the commands that have it.
+/// Returns the flags in the help, each with the commands that have it.
 fn shown_flags() -> BTreeMap<String, BTreeMap<String, Arg>> {
     let mut cli = Cli::command();
     cli.build();
@@ -54,7 +54,8 @@ fn a_shared_flag_has_the_same_syntax_everywhere() {
         }
     }
 
-    // Each of the first four has one idea in two forms, such as a count and a share. `run` can turn off the `trace` of a campaign file.
+    // Each of the first four flags has one meaning in two forms, such as a count and a share.
+    // `--trace` differs because `run` can turn off the `trace` of a campaign file.
     assert_eq!(
         differing,
         ["--model", "--reads", "--strength", "--to", "--trace"]

@@ -210,7 +210,7 @@ impl ChainRepair {
         self.history.last().map_or(0, |update| update.number)
     }
 
-    /// The other nodes of the chain, in order. A removed node has none.
+    /// Returns the other nodes of the chain, in order. For a removed node, the list is empty.
     fn members(&self, host: &Host<'_, Self>) -> Vec<NodeId> {
         if self.removed.contains(&host.id()) {
             return Vec::new();
@@ -305,7 +305,7 @@ impl ChainRepair {
         }
     }
 
-    /// The nodes that the master can remove.
+    /// Returns the nodes that the master can remove.
     fn middle(&self, host: &Host<'_, Self>) -> BTreeSet<NodeId> {
         let members = self.members(host).into_iter();
         members.filter(|node| *node != tail(host)).collect()

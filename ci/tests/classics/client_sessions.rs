@@ -155,7 +155,7 @@ impl Session {
     }
 }
 
-/// The server.
+/// The handlers of the server.
 impl ClientSessions {
     fn register(&mut self, clerk: NodeId, host: &mut Host<'_, Self>) {
         self.kept.last_session += 1;
@@ -196,7 +196,7 @@ impl ClientSessions {
     }
 }
 
-/// A clerk.
+/// The handlers of a clerk.
 impl ClientSessions {
     /// Sends the first request, or asks for a session if the clerk has none.
     fn call_server(&self, host: &mut Host<'_, Self>) {

@@ -1,4 +1,5 @@
-//! Every object that the manual names, on every kind of disk, in a protocol that cannot be wrong.
+//! Tests every object that the manual names, on every kind of disk, in a protocol that cannot be
+//! wrong.
 
 use std::marker::PhantomData;
 
@@ -14,7 +15,7 @@ use super::{INVALID, VALID, exit_code};
 
 const KEEPER: NodeId = NodeId(1);
 
-/// A check without bounds, with a tenth of its seeds.
+/// The flags for a check without bounds, with a tenth of its seeds.
 const PLAIN: &str = "--seed-count 1000";
 
 /// The object of `docs/own-protocol.md`, which has no read.
@@ -44,7 +45,7 @@ impl Object for Tickets {
 trait Calls<C>: Disk {
     fn calls(&self) -> Vec<C>;
 
-    /// The record that adds the last of these calls.
+    /// Returns the record that adds the last of these calls.
     fn record(calls: &[C]) -> Self::Saved;
 }
 
@@ -76,7 +77,7 @@ impl<C> Calls<C> for () {
     fn record(_: &[C]) {}
 }
 
-/// A disk of one's own, whose records say where they belong.
+/// A user-defined disk, whose records say where they belong.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Slots<C>(Vec<C>);
 
@@ -114,7 +115,7 @@ trait Combination: Clone + std::fmt::Debug + Eq + std::hash::Hash + Send + Sync 
     type Disk: Calls<Self::Call>;
 }
 
-/// One node performs all calls, and saves each before it responds.
+/// A protocol in which one node performs all calls, and saves each before it responds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 struct Keeper<C: Combination> {
     calls: Vec<C::Call>,
@@ -164,7 +165,7 @@ impl<C: Combination> Protocol for Keeper<C> {
         core.contains(&KEEPER)
     }
 
-    /// It keeps every call, and that makes the search for a leak slow.
+    /// Allows any growth. The protocol keeps every call, and that makes the search for a leak slow.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }
@@ -193,7 +194,7 @@ macro_rules! check {
     }};
 }
 
-/// Each object on one disk.
+/// Returns a system for each object, on one kind of disk.
 #[allow(dead_code, reason = "only the test `runs` uses it")]
 pub fn systems() -> [Registration; 8] {
     type CallOf<O> = <O as Object>::Call;
@@ -249,7 +250,8 @@ on_every_disk!(keyed_register, "keyed-register", Keyed<Register>);
 on_every_disk!(keyed_consensus, "keyed-consensus", Keyed<Consensus>);
 on_every_disk!(keyed_own_object, "keyed-tickets", Keyed<Tickets>);
 
-/// A program has only one system of this name, and this object has both keys and no read.
+/// Tests the built-in replication with a single object, because a program can have only one system
+/// of this name. This object has keys and no read.
 #[test]
 fn replicated() {
     assert_eq!(

@@ -1,5 +1,5 @@
-//! Published protocols as a new user writes them. A model wrote them from the manual alone, and nobody
-//! has tuned a search for them.
+//! Published protocols as a new user writes them. A model wrote them from the manual only, and no
+//! search has been tuned for them.
 //!
 //! Each test runs whole checks, of about a minute in a release build: `.ci/run classics`.
 
@@ -24,7 +24,8 @@ fn exit_code<P: Protocol>(command: &str, flags: &str) -> u8 {
     tribunal::typed([tribunal::system::<P>()], &words)
 }
 
-/// The protocol is valid, and the searches find each of its bugs without a bound or a seed.
+/// Asserts that the protocol is valid, and that the searches find each of its bugs without a bound
+/// or a seed.
 fn assert_true_verdicts<P: Protocol>() {
     assert_eq!(exit_code::<P>("check", ""), VALID);
 
@@ -55,7 +56,8 @@ fn lightweight_transactions() {
     assert_true_verdicts::<lightweight_transactions::LightweightTransactions>();
 }
 
-/// Its bug needs five nodes, two timeouts and a duplicate, which is beyond the budget of the searches.
+/// The seeded bug needs five nodes, two timeouts and a duplicate, which is beyond the budget of the
+/// searches.
 #[test]
 fn one_entry_raft() {
     let check = |flags| exit_code::<one_entry_raft::OneEntryRaft>("check", flags);

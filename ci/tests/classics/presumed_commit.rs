@@ -214,7 +214,7 @@ impl PresumedCommit {
     }
 }
 
-/// The coordinator.
+/// The handlers of the coordinator.
 impl PresumedCommit {
     fn is_current(&self, id: Id) -> bool {
         matches!(&self.current, Some(current) if current.id == id)
@@ -291,7 +291,7 @@ impl PresumedCommit {
     }
 }
 
-/// A participant.
+/// The handlers of a participant.
 impl PresumedCommit {
     fn is_prepared(&self, id: Id) -> bool {
         matches!(self.prepared, Some((prepared, _)) if prepared == id)

@@ -17,7 +17,7 @@ pub struct Version {
     /// A sequence number, and the write that breaks a tie.
     stamp: (u64, Option<RequestId>),
     value: Option<i64>,
-    /// The place of the value with the bug `skipped-field`.
+    /// The field that holds the value under the bug `skipped-field`.
     #[serde(skip)]
     skipped: Option<i64>,
 }

@@ -14,7 +14,7 @@ use tribunal::protocol::{
     Bug, Cluster, Host, LastValue, NodeId, Object, Protocol, RequestId, Span,
 };
 
-/// A replica's log. A view change keeps the one from the latest view, and then the longest.
+/// A replica's log. A view change keeps the log from the latest view, and among those the longest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct History {
     /// The last view in which the replica had normal status.
@@ -49,7 +49,7 @@ pub enum Message {
     StartViewChange(u64),
     DoViewChange(u64, History),
     GetState(u64),
-    /// The primary's log. It stands for both STARTVIEW and NEWSTATE of the paper.
+    /// The primary's log. This message replaces both STARTVIEW and NEWSTATE of the paper.
     NewState(History),
 }
 
@@ -168,7 +168,7 @@ impl Protocol for Viewstamped {
     }];
 }
 
-/// The replicas take turns as primary.
+/// Returns the primary of a view. The replicas take turns as primary.
 fn primary(view: u64, host: &Host<'_, Viewstamped>) -> NodeId {
     NodeId((view % host.nodes().count() as u64) as u8 + 1)
 }
@@ -178,7 +178,7 @@ impl History {
         (self.normal_view, self.calls.len())
     }
 
-    /// The response to the operation at `index`.
+    /// Returns the response to the operation at `index`.
     fn response(&self, index: usize) -> Option<i64> {
         let mut value = None;
         for call in &self.calls[..index] {
@@ -275,7 +275,7 @@ impl Viewstamped {
         host.send(primary(view, host), Message::PrepareOk { view, length });
     }
 
-    /// Moves to `view`, and gives up any role in the previous one.
+    /// Moves to `view`, and gives up any role in the previous view.
     fn enter(&mut self, view: u64, host: &mut Host<'_, Self>) {
         self.kept.view = view;
         self.joined.clear();

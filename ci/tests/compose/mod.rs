@@ -1,9 +1,10 @@
-//! Compose files, on an image that has only BusyBox.
+//! Tests of Compose files, on an image that has only BusyBox.
 #![cfg(target_os = "linux")]
 
 mod project;
 
-/// These also need a switch, and the static `busybox` of Debian's package busybox-static.
+/// Tests that need Docker, the virtual network, and the static `busybox` of Debian's package
+/// busybox-static.
 mod needs_docker {
     mod antithesis;
     mod disks;

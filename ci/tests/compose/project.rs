@@ -1,4 +1,5 @@
-//! A folder with a Compose file, an image and a cache of its own. All of it is removed in the end.
+//! A test project: a folder with a Compose file, an image and a cache of its own. All of it is
+//! removed at the end.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -16,12 +17,13 @@ const GROUP: &str = "root:x:0:\ndb:x:71:\ncerts:x:90:db\n";
 
 pub struct Project {
     folder: TestFolder,
-    /// The name of the project. Its images have it too, so that no two tests share one.
+    /// The name of the project. Its images have this name too, so that no two tests share an image.
     pub name: String,
 }
 
 impl Project {
-    /// `${IMAGE}` in the file is an image with BusyBox and the user `db`.
+    /// Creates a project with this Compose file. `${IMAGE}` in the file is an image with BusyBox
+    /// and the user `db`.
     pub fn new(compose: &str) -> Project {
         let folder = TestFolder::with_prefix("tribunal-test-");
         let name = folder
@@ -77,7 +79,7 @@ impl Project {
         self.folder.path().join(name)
     }
 
-    /// The file is executable, and all users of a container can read it.
+    /// Writes a file that is executable, and that all users of a container can read.
     pub fn write(&self, name: &str, text: &str) {
         let path = self.path(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -89,12 +91,13 @@ impl Project {
         fs::read_to_string(self.folder.path().join(name)).unwrap_or_default()
     }
 
-    /// The log of a node in the latest run.
+    /// Returns the log of a node in the latest run.
     pub fn log(&self, node: &str) -> String {
         self.read(format!("tribunal-runs/latest/nodes/{node}/log"))
     }
 
-    /// Tribunal in this folder, with JSON as its format. `flags` are separated by spaces.
+    /// Returns a command that runs Tribunal in this folder, with JSON as its format. `flags` are
+    /// separated by spaces.
     pub fn command(&self, flags: &str, test: &[&str]) -> Command {
         let mut words = vec!["--format", "json"];
         words.extend(flags.split(' '));
@@ -110,7 +113,7 @@ impl Project {
         command
     }
 
-    /// Returns its exit code, its report, and all that it has printed.
+    /// Runs Tribunal, and returns its exit code, its report, and all its output.
     pub fn run(&self, flags: &str, test: &[&str]) -> (i32, Value, String) {
         let Done {
             code,
@@ -126,7 +129,7 @@ impl Drop for Project {
         // The files in the cache belong to other users.
         let _ = self.command("images --clear", &[]).output();
 
-        // Built images are listed first, and take their steps with them.
+        // Built images are listed first, and their intermediate images are removed with them.
         let remove =
             "docker images --format '{{.Repository}}' \"$0*\" | sort -r | xargs -r docker rmi";
         let _ = Command::new("sh").args(["-c", remove, &self.name]).output();

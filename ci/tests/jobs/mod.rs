@@ -1,4 +1,4 @@
-//! The workload `jobs`, and the promises of queues.
+//! Tests the workload `jobs`, and the promises of queues.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! The helpers for drivers, as the harness sees them. The driver has no server:
+//! Tests the helpers for drivers, as the harness sees them. The driver has no server:
 //!
 //! | operation | does |
 //! |---|---|
@@ -24,7 +24,7 @@ use tribunal_histories::{Value, numbers};
 use super::program;
 use crate::support::TestFolder;
 
-/// Only a test that fails waits for so long.
+/// The time limit for a response. Only a failing test waits this long.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 const ADDRESS: &str = "somewhere";
@@ -97,7 +97,7 @@ fn text(text: &str) -> Value {
     Value::Text(text.to_owned())
 }
 
-/// The operation must cost the run its valid verdict, and the reason must have the word.
+/// Asserts that the operation prevents a valid verdict, with a reason that contains `word`.
 #[track_caller]
 fn assert_unreadable(language: Language, (f, value): (&str, &str), word: &str) {
     let mut running = RunningDriver::start(language);
@@ -108,7 +108,7 @@ fn assert_unreadable(language: Language, (f, value): (&str, &str), word: &str) {
     assert!(reason.contains(word), "{f} {value}: {reason}");
 }
 
-/// The operation must have an unknown outcome, and leave the verdict alone.
+/// Asserts that the operation has an unknown outcome, and does not affect the verdict.
 #[track_caller]
 fn assert_unanswered(language: Language, (f, value): (&str, &str)) {
     let mut running = RunningDriver::start(language);

@@ -73,7 +73,7 @@ const TEMPLATES: &str = concat!(
     "/../impls/support/adapter/templates"
 );
 
-/// The command of the `driver` or the `model` in a language.
+/// Returns the command of the `driver` or the `model` in a language.
 fn program(language: Language, role: &str) -> CommandLine {
     let examples = Path::new(env!("CARGO_BIN_EXE_tribunal")).with_file_name("examples");
     let (program, arguments) = match language {

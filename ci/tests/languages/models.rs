@@ -1,4 +1,5 @@
-//! The helpers for models. The model has the states and values that once gave a wrong verdict:
+//! Tests the helpers for models. The model has the kinds of states and values that can lead to a
+//! wrong verdict:
 //!
 //! | operations | have |
 //! |---|---|
@@ -20,8 +21,8 @@ use super::{FOLDER, program};
 use crate::own_models::histories::assert_ends;
 use crate::support::{Done, TestFolder, tribunal};
 
-/// The name, the argument and the answer of an operation, the last two in JSON. Without an answer,
-/// the outcome is unknown.
+/// The name, the argument and the response of an operation, the last two in JSON. Without a
+/// response, the outcome is unknown.
 pub(super) type Call<'a> = (&'a str, &'a str, &'a str);
 
 /// Checks the calls, one after the other, against the model in a language.
@@ -55,7 +56,7 @@ pub(super) fn verify_with(model: &str, calls: &[Call]) -> Done {
     tribunal(&["verify", history.to_str().unwrap(), "--model", model])
 }
 
-/// The calls must be valid, and invalid if the last one has the wrong answer.
+/// Asserts that the calls are valid, and invalid if the last call has the wrong response.
 #[track_caller]
 fn assert_judges(language: Language, calls: &[Call], wrong_answer: &str) {
     assert_ends(&verify(language, calls), 0, &[]);

@@ -1,4 +1,4 @@
-//! The folders that `adapter new` writes work as they are, and refute a wrong server.
+//! Tests that the folders that `adapter new` writes work as they are, and refute a wrong server.
 
 use std::fs;
 use std::path::PathBuf;
@@ -32,7 +32,7 @@ impl NewSystem {
         tribunal(&["adapter", "check", &self.path("mine"), "--nodes", "1"])
     }
 
-    /// Runs until the verdict is the expected one, which an idle machine finds at once.
+    /// Runs until the verdict is as expected, which happens at once on an idle host.
     #[track_caller]
     fn assert_verdict(&self, verdict: &str) {
         let (system, out) = (self.path("mine"), self.path("runs"));

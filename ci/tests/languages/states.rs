@@ -1,4 +1,5 @@
-//! A state in JavaScript or Go is captured whole, or it is a mistake that names its field.
+//! Tests that a model's state in JavaScript or Go is either captured whole, or refused with an
+//! error that names the field.
 
 use tribunal_adapter::skeleton::Language;
 

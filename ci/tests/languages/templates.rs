@@ -1,4 +1,5 @@
-//! The drivers of `adapter new` tell an answer that they cannot read from one that did not arrive.
+//! Tests that the drivers of `adapter new` distinguish an unreadable response from a missing
+//! response.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -25,8 +26,8 @@ fn template_driver(language: Language) -> CommandLine {
     command
 }
 
-/// Answers one request, and closes the connection. The drivers' port is fixed, so this returns an
-/// address at which it was free.
+/// Responds to one request, and closes the connection. The drivers' port is fixed, so this returns
+/// an address at which it was free.
 fn serve_once(answer: String) -> String {
     let server = (1..255)
         .find_map(|host| TcpListener::bind((Ipv4Addr::new(127, 203, 78, host), 7000)).ok())
@@ -42,7 +43,8 @@ fn serve_once(answer: String) -> String {
     address
 }
 
-/// The read must end with `info`. Returns the reason why the run cannot be valid, if there is one.
+/// Performs a read, which must end with `info`. Returns the reason why the run cannot be valid, if
+/// there is one.
 #[track_caller]
 fn read_with_answer(language: Language, answer: &str) -> Option<String> {
     let address = serve_once(answer.to_owned());

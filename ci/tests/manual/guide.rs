@@ -17,13 +17,13 @@ use super::transcript::{Action, Ending, Session, TypedCommand, actions};
 use super::{guide_pages, root};
 use crate::support::{TestFolder, slots, tribunal};
 
-/// These print nothing. The page must show the output of any other program.
+/// The programs that print nothing. The page must show the output of any other program.
 const SILENT_PROGRAMS: [&str; 4] = ["cd", "cp", "mkdir", "sed"];
 
 /// The commands that report on real processes, whose numbers differ each time.
 const VARYING_COMMANDS: [&str; 6] = ["adapter", "crashes", "replay", "run", "shrink", "soak"];
 
-/// Where a page expects its reader to be.
+/// The folder in which a page expects its reader to start.
 #[derive(Clone, Copy, PartialEq)]
 enum Start {
     EmptyFolder,
@@ -130,7 +130,7 @@ fn the_commands_within_sentences_work() {
 
 fn follow(page: &str, start: Start) {
     let text = fs::read_to_string(root().join(page)).expect("the page");
-    // Beside a compiler, a run would miss its deadlines.
+    // Next to a compiler, a run would miss its deadlines.
     if text.contains("\ncargo ") {
         slots::take_whole_host();
     }
@@ -191,7 +191,7 @@ impl Terminal {
         }
     }
 
-    /// Returns what the command prints, and also shows it if the test fails.
+    /// Runs a command and returns its output, which is also shown if the test fails.
     fn run(&self, command: &TypedCommand) -> String {
         // A server that never says how to end it must not hang the test.
         let limit = match command.ending {
@@ -237,7 +237,7 @@ impl Terminal {
     }
 }
 
-/// Unlike a real clone, the copy has the changes that are not committed yet.
+/// Copies the checkout. Unlike a real clone, the copy has the changes that are not committed yet.
 fn copy_checkout(target: &Path) {
     let script = r#"git ls-files -z --cached --others --exclude-standard |
         tar --create --null --files-from - --ignore-failed-read | tar --extract --directory "$0""#;

@@ -1,8 +1,8 @@
-//! The tables of keys in the reference. They come from the comments of the types that read manifests,
-//! campaign files and suites, so a new key cannot be missing from the manual.
+//! Generates the tables of keys in the reference. They come from the comments of the types that
+//! read manifests, campaign files and suites, so a new key cannot be missing from the manual.
 //!
-//! A row has the first paragraph of a field's comment. Later paragraphs are for maintainers. A key that is
-//! not a field stands in a list below [`BY_HAND`], in the comment of its type or function.
+//! A row has the first paragraph of a field's comment. Later paragraphs are for maintainers. A key
+//! that is not a field is listed below [`BY_HAND`], in the comment of its type or function.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,7 @@ use tribunal_plan::testing::resolved;
 use super::tables::WRITTEN;
 use super::{pages, root};
 
-/// The files and folders whose types read what users write.
+/// The files and folders with the types that read users' files.
 const SOURCES: [&str; 7] = [
     "impls/support/adapter/src/manifest_schema.rs",
     "impls/support/adapter/src/manifest_schema",
@@ -30,7 +30,8 @@ const SOURCES: [&str; 7] = [
     "ci/src/commands/suite/variants.rs",
 ];
 
-/// These read the keys of another type again, so the table of that one covers them.
+/// The types that read the keys of another type again, each with that other type, whose table
+/// covers them.
 const SECOND_READERS: [(&str, &str); 4] = [
     ("CampaignOutline", "UserOptions"),
     ("CampaignPaths", "UserOptions"),
@@ -38,7 +39,7 @@ const SECOND_READERS: [(&str, &str); 4] = [
     ("WiderContract", "Contract"),
 ];
 
-/// These are among the sources, but read JSON that Tribunal has written.
+/// The types that are among the sources, but read JSON that Tribunal has written.
 const JSON_READERS: [&str; 1] = ["RoutedMessage"];
 
 const LIMITS: [&str; 2] = [
@@ -55,7 +56,8 @@ struct Key {
     name: String,
     former_names: Vec<String>,
     meaning: String,
-    /// The page of commands explains a flag, so a table only names its key.
+    /// True if the key is also a flag. The page of commands explains a flag, so a table only names
+    /// its key.
     is_flag: bool,
 }
 
@@ -114,7 +116,7 @@ fn wrap(text: &str) -> String {
     lines.join("\n")
 }
 
-/// The keys that the arguments of a marker ask for. Each must have a comment.
+/// Returns the keys that the arguments of a marker ask for. Each must have a comment.
 fn explained_keys(arguments: &[&str]) -> Vec<Key> {
     let [file, name] = arguments else {
         panic!("expected `keys FILE ITEM`, not {arguments:?}");
@@ -168,7 +170,8 @@ fn keys_of_field(field: &Field, rule: Option<&str>) -> Vec<Key> {
     Vec::from_iter(key_of(name.trim_start_matches("r#"), &field.attrs, rule))
 }
 
-/// The key of a field or variant with this name in snake case. `None` if serde does not read it.
+/// Returns the key of a field or variant with this name in snake case. `None` if serde does not
+/// read it.
 fn key_of(name: &str, attributes: &[Attribute], rule: Option<&str>) -> Option<Key> {
     let has = |option| has_option(attributes, "serde", option);
     if has("skip") || has("skip_deserializing") {
@@ -224,7 +227,7 @@ fn snake_case(variant: &str) -> String {
     name
 }
 
-/// A paragraph as a sentence on one line, without the brackets of rustdoc's links.
+/// Turns a paragraph into a sentence on one line, without the brackets of rustdoc's links.
 fn as_cell(paragraph: &str) -> String {
     let line = Vec::from_iter(paragraph.split_whitespace()).join(" ");
 
@@ -252,7 +255,7 @@ fn comment_of(attributes: &[Attribute]) -> String {
     Vec::from_iter(lines.map(|line| line.trim().to_owned())).join("\n")
 }
 
-/// The options with this name in attributes such as `#[serde(default, rename = "fault")]`.
+/// Returns the options with this name in attributes such as `#[serde(default, rename = "fault")]`.
 fn options(attributes: &[Attribute], owner: &str, name: &str) -> Vec<Meta> {
     let mut found = Vec::new();
     for attribute in attributes.iter().filter(|it| it.path().is_ident(owner)) {
@@ -274,7 +277,7 @@ fn option_values(attributes: &[Attribute], owner: &str, name: &str) -> Vec<Strin
     options(attributes, owner, name).iter().map(value).collect()
 }
 
-/// The text in `NAME = "TEXT"`.
+/// Returns the text in `NAME = "TEXT"`.
 fn text_of(option: &Meta) -> Option<String> {
     match &option.require_name_value().ok()?.value {
         Expr::Lit(ExprLit {
@@ -313,7 +316,7 @@ fn items_in(file: &Path) -> Vec<Item> {
     parsed.items
 }
 
-/// The files of [`SOURCES`] that read anything, without those of tests.
+/// Returns the files of [`SOURCES`] that read anything, except for test files.
 fn source_files() -> Vec<PathBuf> {
     let mut waiting = Vec::from(SOURCES.map(|source| root().join(source)));
     let mut files = Vec::new();
@@ -342,7 +345,7 @@ fn find_in_sources(name: &str) -> Item {
     found.unwrap_or_else(|| panic!("no file of SOURCES has `{name}`"))
 }
 
-/// The default of a limit, as the code applies it to manifests that do not set it.
+/// Returns the default of a limit, as the code applies it to manifests that do not set it.
 fn default_limit(name: &str) -> String {
     const LOCAL: &str = "node = { command = ['{tribunal}'], ports = [7000] }";
     const REMOTE: &str = "nodes.n1 = '127.0.0.1:7000'\n[node]";
@@ -374,7 +377,7 @@ fn default_limit(name: &str) -> String {
     }
 }
 
-/// A folder with a manifest that has these lines. Nothing starts its programs.
+/// Creates a folder with a manifest that has these lines. Nothing starts its programs.
 fn folder_with(lines: &str) -> tempfile::TempDir {
     let folder = tempfile::tempdir().expect("a folder");
     let text = format!("version = 1\nname = 'plain'\n{lines}");
@@ -395,7 +398,7 @@ fn plan_with(operations: &str, node: &str) -> Plan {
     resolved(json!({ "system": folder.path(), "seed": 1 })).expect("a plan")
 }
 
-/// The arguments of every table of keys in the manual.
+/// Returns the arguments of every table of keys in the manual.
 fn tables_in_the_manual() -> Vec<[String; 2]> {
     let mut tables = Vec::new();
     for (_, text) in pages() {
@@ -410,7 +413,7 @@ fn tables_in_the_manual() -> Vec<[String; 2]> {
     tables
 }
 
-/// Whether serde takes the keys of a table from the fields of this item.
+/// Returns whether serde takes the keys of a table from the fields of this item.
 fn reads_keys(item: &Item) -> bool {
     let Item::Struct(table) = item else {
         return false;

@@ -1,5 +1,6 @@
-//! Every link in the manual leads somewhere, on GitHub and in the book that `mdbook build`
-//! makes of `docs/`. So does every page that a message, a template or a comment names.
+//! Tests that every link in the manual leads somewhere, on GitHub and in the book that
+//! `mdbook build` makes of `docs/`. Every page that a message, a template or a comment names must
+//! exist too.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,13 +9,13 @@ use regex_lite::Regex;
 
 use super::{guide_pages, pages, root};
 
-/// A text without its code, in which nothing is a link or a heading.
+/// Returns a text without its code blocks, in which nothing is a link or a heading.
 fn without_code(text: &str) -> String {
     let outside = text.split("```").step_by(2);
     outside.collect::<Vec<_>>().join("\n")
 }
 
-/// Where the links of a text lead to.
+/// Returns the targets of the links in a text.
 fn links(text: &str) -> Vec<String> {
     let text = without_code(text);
     // Code in a line has an even number of backticks before it, as in `[a](b)`.
@@ -27,7 +28,7 @@ fn links(text: &str) -> Vec<String> {
     targets.collect()
 }
 
-/// The names that headings get, on GitHub and in the book.
+/// Returns the anchors that headings get, on GitHub and in the book.
 fn anchors(text: &str) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
     let text = without_code(text);
@@ -101,7 +102,7 @@ fn the_book_has_every_page_and_the_readme_has_the_guide() {
 
 #[test]
 fn every_page_that_a_file_names_exists() {
-    // Without a name before it, such as that of another project's site.
+    // Match only paths with no other name before them, such as that of another project's site.
     let mention = Regex::new(r"(?:^|[^\w/]|\.\./|root/)(docs/[\w/-]+\.md)(?:#([\w-]+))?").unwrap();
     let root = root();
 
@@ -125,7 +126,7 @@ fn every_page_that_a_file_names_exists() {
     assert!(count > 50, "{count}");
 }
 
-/// All files below a folder, except for the results of builds and runs.
+/// Returns all files below a folder, except for the results of builds and runs.
 fn source_files(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     for entry in fs::read_dir(folder).expect("a folder") {

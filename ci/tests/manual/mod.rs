@@ -1,5 +1,5 @@
-//! The manual in `docs/`: its tables say what the code says, its links lead somewhere, and the
-//! commands of its guide print what it shows.
+//! Tests the manual in `docs/`: its tables agree with the code, its links lead somewhere, and the
+//! commands of its guide print the output that it shows.
 
 mod guide;
 mod keys;
@@ -13,13 +13,13 @@ mod transcript;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The folder of the checkout.
+/// Returns the folder of the checkout.
 fn root() -> PathBuf {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     folder.canonicalize().expect("the checkout is there")
 }
 
-/// The pages at the top of the checkout and in `docs/`, each with its text.
+/// Returns the pages at the top of the checkout and in `docs/`, each with its text.
 fn pages() -> Vec<(PathBuf, String)> {
     let root = root();
     let mut paths = Vec::new();
@@ -36,7 +36,8 @@ fn pages() -> Vec<(PathBuf, String)> {
     paths.into_iter().map(read).collect()
 }
 
-/// The pages of the guide: those directly in `docs/`, except for the index and the figures.
+/// Returns the pages of the guide, which are directly in `docs/`, except for the index and the
+/// figures.
 fn guide_pages() -> Vec<(PathBuf, String)> {
     let docs = root().join("docs");
     let mut pages = pages();

@@ -1,4 +1,4 @@
-//! The judge's rules, as the manual shows them.
+//! Generates the manual's table of the judge's rules.
 
 use std::collections::BTreeSet;
 

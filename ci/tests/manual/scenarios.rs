@@ -1,4 +1,4 @@
-//! The scripts in `docs/reference/steps.md`, from the code that writes them for a run.
+//! Generates the scripts in `docs/reference/steps.md`, from the code that writes them for a run.
 
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, Stack, StackService};
@@ -9,7 +9,7 @@ use tribunal_scripts::scenarios::{
     WALK,
 };
 
-/// The first moves show how the rest goes on.
+/// The number of steps of the walk that the page shows. The first moves show how the rest goes on.
 const WALK_STEPS: usize = 18;
 
 #[test]
@@ -65,7 +65,7 @@ pub fn script_block(name: &str) -> String {
     block + "]\n```\n"
 }
 
-/// Three replicas with a leader, which survive every fault.
+/// Returns a layout of three replicas with a leader, which survive every fault.
 fn cluster() -> Layout {
     let db = StackService::new("db", Duty::Clients, 3);
     layout_of(vec![ServiceLayout {
@@ -77,7 +77,7 @@ fn cluster() -> Layout {
     }])
 }
 
-/// A worker that takes its jobs from a queue.
+/// Returns a layout of a worker that takes its jobs from a queue.
 fn job_queue() -> Layout {
     let stack = Stack::new(vec![
         StackService::new("queue", Duty::Clients, 1),

@@ -1,10 +1,11 @@
-//! Compares the output that a page shows with the real one.
+//! Compares the output that a page shows with the real output.
 //!
 //! The words must be the same, in the same order. `…` stands for any text, and line breaks do not count.
 
 use regex_lite::Regex;
 
-/// Durations never repeat, and choose their unit by their size. A suite prints them in brackets.
+/// A pattern for durations, which never repeat, and choose their unit by their size. A suite prints
+/// them in brackets.
 const DURATION: &str = r"[0-9][0-9.]* (m [0-9]+ s|µs|ms|s)\b|\[ *[0-9.]+s\]";
 
 const NUMBER_OR_NIL: &str = r"[0-9]+([,.][0-9]+)*|\bnil\b";
@@ -23,7 +24,7 @@ pub enum Numbers {
     Any,
 }
 
-/// Returns the first part of the shown output that the real one lacks.
+/// Returns the first part of the shown output that the real output lacks.
 pub fn first_difference(shown: &str, real: &str, numbers: Numbers) -> Option<String> {
     let shown = normalize(shown, numbers);
     let real = normalize(real, numbers);
@@ -44,7 +45,7 @@ pub fn first_difference(shown: &str, real: &str, numbers: Numbers) -> Option<Str
     Some("the end of the output".to_owned())
 }
 
-/// So `valid` does not match `invalid`.
+/// Returns a pattern that matches only whole words, so that `valid` does not match `invalid`.
 fn as_whole_words(part: &str) -> String {
     let boundary = |letter: Option<char>| match letter {
         Some(letter) if letter.is_ascii_alphanumeric() => r"\b",

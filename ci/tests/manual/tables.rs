@@ -1,4 +1,5 @@
-//! What stands between `<!-- KIND SYSTEM…: written by a test -->` and `<!-- end -->`.
+//! Generates the tables of the manual, which stand between
+//! `<!-- KIND SYSTEM…: written by a test -->` and `<!-- end -->`.
 
 use std::fmt::Write;
 
@@ -11,11 +12,11 @@ use super::rules::{excuses_block, rules_block};
 use super::scenarios::script_block;
 use crate::support::json;
 
-/// How a line ends behind which a table is written, and the line behind the table.
+/// The end of the line after which a table is written. `END` is the line after the table.
 pub const WRITTEN: &str = ": written by a test -->";
 pub const END: &str = "<!-- end -->";
 
-/// `UPDATE_EXPECT=1 cargo test -p tribunal --test main manual` writes them.
+/// `UPDATE_EXPECT=1 cargo test -p tribunal --test main manual` writes the tables.
 #[test]
 fn the_tables_say_what_the_code_says() {
     let catalogue = Catalogue::read();
@@ -49,7 +50,7 @@ fn every_workload_and_system_is_named_in_the_manual() {
     }
 }
 
-/// Which table a line asks for: its kind, and the type or the scenario that it is about.
+/// Returns the table that a line asks for: its kind, and the type or the scenario that it is about.
 fn asked(line: &str) -> Option<Vec<&str>> {
     let asked = line.strip_prefix("<!-- ")?;
     let asked = asked.strip_suffix(WRITTEN)?;
@@ -76,7 +77,7 @@ fn table(head: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     text
 }
 
-/// What `tribunal list` says.
+/// The output of `tribunal list`.
 struct Catalogue {
     systems: Vec<Value>,
     bugs: Vec<Value>,
@@ -108,7 +109,7 @@ impl Catalogue {
         }
     }
 
-    /// How many seeded bugs there are, and which commands find them.
+    /// Returns a summary of how many seeded bugs there are, and which commands find them.
     fn found(&self) -> String {
         let built = self
             .bugs
@@ -126,7 +127,7 @@ impl Catalogue {
         )
     }
 
-    /// Every system that has a model.
+    /// Returns the table of all systems that have a model.
     fn index(&self) -> String {
         let checked = self.systems.iter().filter(|system| system["check"] == true);
         let rows = checked.map(|system| {
@@ -156,7 +157,7 @@ impl Catalogue {
         table(&head, rows)
     }
 
-    /// Those that are built, not only described.
+    /// Returns the seeded bugs of a system that are implemented, not only described.
     fn bugs(&self, system: &str) -> Vec<&Value> {
         let is_asked =
             |bug: &&Value| word(bug, "system") == system && !words(bug, "hosts").is_empty();

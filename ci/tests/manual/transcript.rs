@@ -1,4 +1,4 @@
-//! Reads a page of the guide as the things that its reader does.
+//! Parses a page of the guide into the actions of its reader.
 //!
 //! - A block after "This is `NAME`:" is a file to write.
 //! - A block of `sh` has commands. The comment of each says how it ends: see [`Ending`].
@@ -9,7 +9,7 @@ pub enum Action<'a> {
     Type(Session<'a>),
 }
 
-/// The commands of one block, and what the page says that they print together.
+/// The commands of one block, and their joint output according to the page.
 pub struct Session<'a> {
     pub commands: Vec<TypedCommand>,
     pub output: Option<&'a str>,
@@ -22,7 +22,8 @@ pub struct TypedCommand {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ending {
-    /// 1 if the comment begins with `invalid` or `fails`, 2 with `unknown`, and otherwise 0.
+    /// The command exits with this code: 1 if the comment begins with `invalid` or `fails`, 2 with
+    /// `unknown`, and otherwise 0.
     Code(i32),
     /// The comment names `Ctrl-C`: the command serves a page until the reader ends it.
     Interrupted,
@@ -58,7 +59,7 @@ pub fn actions(page: &str) -> Vec<Action<'_>> {
     actions
 }
 
-/// The name in "This is `NAME`:", if the text before a block ends so.
+/// Returns the name in "This is `NAME`:", if the text before a block ends in that way.
 fn file_name(before: &str) -> Option<&str> {
     let (sentence, name) = before.trim_end().strip_suffix("`:")?.rsplit_once('`')?;
     let last_words = sentence.split_whitespace().rev().take(2);

@@ -1,12 +1,11 @@
-//! What whoever runs a cluster asks of it: through the adapter, as a run
-//! does.
+//! Tests administrative requests to a cluster. They go through the adapter, as in a run.
 
 use tokio::task::JoinSet;
 use tribunal_runtime::adapter::{Administration, Completion, Members, NodeStatus, System};
 
 use super::cluster::{Cluster, surely, until, write};
 
-/// The leader, with its status.
+/// Returns the leader, with its status.
 async fn leading(cluster: &Cluster) -> (u8, NodeStatus) {
     let leader = cluster.leader().await;
     until("the leader tells its status", async || {
@@ -19,7 +18,7 @@ fn has(members: &Members, node: u8) -> bool {
     !members.is_changing && members.voters.contains(&node)
 }
 
-/// Asks whoever leads, until the leader's members are as they should be.
+/// Sends a request to the current leader, until its members satisfy `done`.
 async fn members_until(
     cluster: &Cluster,
     operation: Administration,
@@ -30,7 +29,7 @@ async fn members_until(
         if done(&status.members?) {
             return Some(());
         }
-        // Refused while a change before it is not committed: asked again.
+        // The request is refused while an earlier change is not committed, and is then repeated.
         let _ = cluster
             .system
             .administer(cluster.plan(leader), operation)
@@ -51,7 +50,7 @@ async fn a_member_is_removed_and_comes_back_by_way_of_a_snapshot_in_chunks() {
         !members.voters.contains(&gone)
     })
     .await;
-    // More keys than one chunk of a snapshot holds.
+    // Write more keys than one chunk of a snapshot holds.
     let mut writers = JoinSet::new();
     for first in 1..=20 {
         let mut client = cluster.client(leader, true);

@@ -1,4 +1,4 @@
-//! A few node processes on loopback, for tests. None outlives its test.
+//! A few node processes on loopback, for tests. No process outlives its test.
 
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -22,7 +22,7 @@ use tribunal_runtime::trace::{TraceError, TraceVerdict, Violation};
 
 use crate::support::{TestFolder, slots};
 
-/// How long anything may take before a test gives up.
+/// The time that anything may take before a test gives up.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tribunal");
@@ -36,7 +36,7 @@ pub struct Cluster {
     pub arguments: Vec<&'static str>,
     processes: BTreeMap<u8, Child>,
     folder: TestFolder,
-    /// Nobody else takes the ports, also while a node is down.
+    /// The leases that keep other tests from taking the ports, even while a node is down.
     _ports: Vec<PortLease>,
 }
 
@@ -97,7 +97,7 @@ impl Cluster {
         self.folder.path().join(format!("n{node}.log"))
     }
 
-    /// What the node has said on stderr, in all its incarnations.
+    /// Returns the node's standard error, from all its starts.
     pub fn said(&self, node: u8) -> String {
         std::fs::read_to_string(self.log(node)).unwrap_or_default()
     }
@@ -109,7 +109,7 @@ impl Cluster {
             .args(line.arguments)
             .args(&self.arguments)
             .envs(line.environment);
-        // Held open by this process: the node ends with it.
+        // This process holds the node's input open, so the node ends when this process does.
         command.stdin(Stdio::piped()).stdout(Stdio::null());
         command
     }
@@ -154,7 +154,7 @@ impl Cluster {
         self.processes.remove(&node).unwrap().wait().unwrap();
     }
 
-    /// Takes a node that is about to end; gives its exit code.
+    /// Waits for a node that is about to end, and returns its exit code.
     pub fn exit_code(&mut self, node: u8) -> Option<i32> {
         finish(self.processes.remove(&node).unwrap()).status.code()
     }
@@ -168,7 +168,7 @@ impl Cluster {
         self.system.status(self.plan(node)).await.ok()
     }
 
-    /// Waits until a running node leads and has decided something; gives it.
+    /// Waits until a running node leads and has decided something, and returns that node.
     pub async fn leader(&self) -> u8 {
         until("a node leads", async || {
             for node in self.processes.keys() {
@@ -182,8 +182,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all running nodes have applied equally much, and gives
-    /// their digests.
+    /// Waits until all running nodes have applied the same position, and returns their digests.
     pub async fn digests(&self) -> Vec<u64> {
         until("all nodes have applied the same", async || {
             let mut statuses = Vec::new();
@@ -206,7 +205,7 @@ impl Cluster {
         self.system.client(self.plan(node), &self.plans, &options)
     }
 
-    /// Asks a node, with as many attempts as it takes; gives the reply.
+    /// Sends a request to a node, with as many attempts as it takes, and returns the reply.
     pub async fn ask(&self, node: u8, body: &str) -> Body {
         until(body, async || {
             let mut connection = Connection::open(self.plan(node).client_listen).await.ok()?;
@@ -223,8 +222,8 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// Kills what runs, and holds what the nodes have recorded against their
-    /// machine: what is wrong, if anything is.
+    /// Kills all nodes, and checks their traces against their state machine. Returns the violation,
+    /// if there is one.
     pub fn judge_traces(&mut self) -> Option<Violation> {
         for (_, mut process) in std::mem::take(&mut self.processes) {
             let _ = process.kill();
@@ -233,12 +232,12 @@ impl Cluster {
         self.try_judge_traces().unwrap().violation
     }
 
-    /// What there is, held against the machine.
+    /// Checks the traces so far against the state machine.
     pub fn try_judge_traces(&self) -> Result<TraceVerdict, TraceError> {
         self.built_in.judge_traces(&self.traces())
     }
 
-    /// Where nodes have recorded what they did.
+    /// Returns the path of each node's trace.
     pub fn traces(&self) -> BTreeMap<NodeId, PathBuf> {
         let traces = self
             .plans
@@ -250,8 +249,8 @@ impl Cluster {
 }
 
 impl Drop for Cluster {
-    /// Whatever a test is about, the nodes in it must have done what their
-    /// machine asked for.
+    /// Checks the traces. In every test, the nodes must have done what their state machine asked
+    /// for.
     fn drop(&mut self) {
         let violation = self.judge_traces();
         let may_be_wrong = self.arguments.contains(&"--mutant");
@@ -266,7 +265,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Waits for the end of a process, but not for ever.
+/// Waits for the end of a process, within a time limit.
 fn finish(mut child: Child) -> Output {
     let deadline = Instant::now() + PATIENCE;
     while child.try_wait().unwrap().is_none() {
@@ -288,7 +287,7 @@ fn finish(mut child: Child) -> Output {
     }
 }
 
-/// Waits until something can be had.
+/// Repeats `get` until it returns a value.
 pub async fn until<T>(what: &str, get: impl AsyncFnMut() -> Option<T>) -> T {
     until_within(PATIENCE, what, get).await
 }
@@ -308,7 +307,7 @@ pub async fn until_within<T>(
     }
 }
 
-/// Every file of a folder, so that a change shows.
+/// Returns the content of every file in a folder, so that a change shows.
 pub fn contents(folder: &Path) -> BTreeMap<String, Vec<u8>> {
     let entries = std::fs::read_dir(folder).unwrap().map(Result::unwrap);
     let named = entries.map(|entry| (entry.file_name().into_string().unwrap(), entry.path()));

@@ -1,17 +1,17 @@
-//! A node whose data folder is lost, or does not fit its settings.
+//! Tests a node whose data folder is lost, or does not fit its settings.
 
 use super::cluster::{Cluster, until};
 
 /// The exit code of a node that refuses to go on.
 const REFUSED: Option<i32> = Some(254);
 
-/// Deletes the folder of a node that is down. Its trace would not go on either.
+/// Deletes the folder of a node that is down, and its trace, which could not be continued.
 fn lose_folder(cluster: &Cluster, node: u8) {
     std::fs::remove_dir_all(cluster.data(node)).unwrap();
     std::fs::remove_file(cluster.plan(node).trace.as_ref().unwrap()).unwrap();
 }
 
-/// A cluster of two nodes, each of which has heard from the other.
+/// Starts a cluster of two nodes, and waits until each has heard from the other.
 async fn acquainted(system: &str) -> Cluster {
     let mut cluster = Cluster::new(system, 2);
     cluster.start_all();
@@ -28,14 +28,15 @@ async fn acquainted(system: &str) -> Cluster {
     cluster
 }
 
-/// Keeps the cluster from judging traces that a lost folder has torn apart.
+/// Keeps the cluster from checking traces that a lost folder has interrupted.
 fn forget_traces(cluster: &mut Cluster) {
     cluster.plans.iter_mut().for_each(|plan| plan.trace = None);
 }
 
 #[tokio::test]
 async fn a_node_that_has_lost_its_folder_ends_and_names_the_way_back() {
-    // With sessions, only the lower node calls, so the higher one learns of its loss from a greeting.
+    // With sessions, only the lower node connects, so the higher node learns of its loss from a
+    // greeting.
     for (system, lost, remedy) in [
         ("raft", 1, "add a node with a new number"),
         ("zab", 1, "go on without n1"),

@@ -1,4 +1,5 @@
-//! Nodes with 100 MB of state and the default settings: they recover, and replicas catch up.
+//! Tests that nodes with 100 MB of state and the default settings recover, and that replicas catch
+//! up.
 //!
 //! Clients would need far too long to write this much, so a test writes one node's first journal.
 //! The nodes produce all other files themselves.
@@ -23,24 +24,25 @@ use super::cluster::{Cluster, read, until_within, write};
 
 const STATE_BYTES: u64 = 100_000_000;
 
-/// A key takes 20 bytes with its value, because both are large numbers.
+/// The number of keys. A key takes 20 bytes with its value, because both are large numbers.
 const KEYS: u64 = STATE_BYTES / 20;
 
-/// The entries that the second snapshot adds to the first.
+/// The number of entries that the second snapshot adds to the first.
 const WRITES: i64 = 10_100;
 
 /// The time for one stage. With little optimisation on a busy host, the longest took a minute.
 const STAGE_LIMIT: Duration = Duration::from_secs(300);
 
-/// A cluster needs gigabytes of memory.
+/// A lock that runs these tests one at a time, because a cluster needs gigabytes of memory.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
 
-/// The keys are even, so that the first of two shards owns all of them.
+/// Returns a key and its value. The keys are even, so that the first of two shards owns all of
+/// them.
 fn entry(index: u64) -> (u64, i64) {
     ((1 << 62) + 2 * index, i64::MAX - index as i64)
 }
 
-/// A hundred entries from all over the state, and the last one.
+/// Returns a hundred entries from all over the state, and the last entry.
 fn samples() -> impl Iterator<Item = (u64, i64)> {
     let indexes = (0..KEYS).step_by(KEYS as usize / 100);
     indexes.chain([KEYS - 1]).map(entry)
@@ -55,7 +57,7 @@ fn snapshot<H>(head: H) -> Snapshot<H> {
     }
 }
 
-/// A cluster in which only n1 has a journal, with these records.
+/// Creates a cluster in which only n1 has a journal, with these records.
 fn cluster_with<M: Machine>(nodes: u8, records: Vec<M::Record>) -> Cluster {
     let mut cluster = Cluster::new(M::NAME, nodes);
     for plan in &mut cluster.plans {
@@ -120,7 +122,7 @@ async fn perform(client: &mut dyn Client, invocation: &Invocation) -> Value {
     .await
 }
 
-/// A hundred clients write, so that many writes share a sync.
+/// Writes with a hundred clients, so that many writes share a sync.
 async fn write_many(cluster: &Cluster) {
     let begun = Instant::now();
     let mut writers = JoinSet::new();
@@ -136,8 +138,8 @@ async fn write_many(cluster: &Cluster) {
     println!("{WRITES} writes: {:.1?}", begun.elapsed());
 }
 
-/// Returns the position that the node has applied. By itself, it would compact only after 100 MB of
-/// new entries.
+/// Makes a node compact its log beyond `position`, and returns the position that it has applied. By
+/// itself, the node would compact only after 100 MB of new entries.
 async fn compact_beyond(cluster: &Cluster, node: u8, position: u64) -> u64 {
     stage(&format!("n{node} compacts its log"), async || {
         let status = cluster.status(node).await?;
@@ -152,7 +154,7 @@ async fn compact_beyond(cluster: &Cluster, node: u8, position: u64) -> u64 {
     .await
 }
 
-/// Of three nodes, n1 has the state as a snapshot that ends at `position`.
+/// Tests a cluster of three nodes, in which n1 has the state as a snapshot that ends at `position`.
 async fn catches_up_and_recovers(mut cluster: Cluster, position: u64) {
     cluster.start(1);
     cluster.start(2);
@@ -166,7 +168,7 @@ async fn catches_up_and_recovers(mut cluster: Cluster, position: u64) {
 
     LocalSet::new().run_until(write_many(&cluster)).await;
 
-    // The others replace their snapshots while n3 needs one.
+    // The other nodes replace their snapshots while n3 needs a snapshot.
     cluster.start(3);
     let further = position + WRITES as u64 / 2;
     compact_beyond(&cluster, 1, further).await;
@@ -198,7 +200,7 @@ async fn catches_up_and_recovers(mut cluster: Cluster, position: u64) {
     perform(&mut *client, &write(0, 1)).await;
 }
 
-/// The records of a transaction that has written all keys on n1.
+/// Returns the records of a transaction that has written all keys on n1.
 fn committed_shard() -> Vec<two_phase::Record> {
     let txn = two_phase::TxnId {
         stamp: 1,

@@ -1,4 +1,4 @@
-//! A cluster that grows and shrinks, as `docs/reference/systems.md` shows it.
+//! Tests a cluster that grows and shrinks, as `docs/reference/systems.md` shows it.
 
 use serde_json::{Value, json};
 
@@ -52,7 +52,7 @@ async fn a_single_node_hands_its_data_to_one_that_joins_but_not_to_new_peers() {
     })
     .await;
 
-    // It stays a node that has joined, whatever its command line says.
+    // The new node remembers that it has joined, whatever its command line says.
     cluster.kill(1);
     cluster.kill(2);
     cluster.arguments.clear();

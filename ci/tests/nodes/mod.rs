@@ -1,5 +1,5 @@
-//! Nodes as real processes: they start or say why not, serve, survive
-//! SIGKILL, and end when told to.
+//! Tests nodes as real processes: they start or say why not, serve, survive SIGKILL, and shut down
+//! on request.
 
 mod administration;
 mod cluster;
@@ -174,7 +174,8 @@ async fn a_foreign_or_damaged_data_folder_is_refused_and_untouched() {
     refused(&cluster, 1, &format!("read {} at byte", journal.display()));
 }
 
-/// Starts a node that refuses: one clear line, exit code 254, data untouched.
+/// Starts a node that must refuse to run: with one clear line, exit code 254, and its data
+/// untouched.
 fn refused(cluster: &Cluster, node: u8, reason: &str) {
     let data = cluster.data(node);
     let before = data.exists().then(|| contents(&data));
@@ -189,7 +190,7 @@ fn refused(cluster: &Cluster, node: u8, reason: &str) {
 #[tokio::test]
 async fn a_failed_write_ends_the_node_and_loses_nothing_acknowledged() {
     let mut cluster = Cluster::new("raft", 1);
-    // Which would grow first.
+    // Turn off the trace, which would reach the size limit first.
     cluster.plans[0].trace = None;
     // No file of the node may grow beyond 16 blocks; the write that tries to
     // fails, instead of raising a signal.
@@ -270,7 +271,7 @@ async fn a_single_value_is_chosen_and_survives_all_nodes() {
 #[tokio::test]
 async fn a_transaction_commits_once_the_last_participant_has_come_up() {
     let mut cluster = Cluster::new("coordinator", 3);
-    // So that no participant aborts out of impatience.
+    // Use a long timeout, so that no participant aborts early.
     cluster.arguments = vec!["--election-ms", "20000"];
     cluster.start(1);
     cluster.start(2);
@@ -288,7 +289,7 @@ async fn a_transaction_commits_once_the_last_participant_has_come_up() {
     });
     cluster.start(3);
     assert_eq!(waiting.await.unwrap()["committed"], true);
-    // What was decided stays so, and reaches a participant that was away.
+    // The decision is final, and reaches a participant that was away.
     cluster.numbers().for_each(|node| cluster.kill(node));
     cluster.start_all();
     for node in cluster.numbers() {
@@ -304,7 +305,7 @@ async fn a_transaction_commits_once_the_last_participant_has_come_up() {
     );
 }
 
-/// The clock of `runtime/clock.rs`, which all nodes on a host share.
+/// Reads the clock of `runtime/clock.rs`, which all nodes on a host share.
 fn clock_of_nodes_ms() -> u64 {
     #[cfg(target_os = "linux")]
     let clock = nix::time::ClockId::CLOCK_BOOTTIME;
@@ -322,19 +323,19 @@ async fn a_lock_is_never_leased_to_two_at_once() {
     for holder in [2, 3, 2, 3] {
         let reply = cluster.ask(holder, r#"{"type": "acquire"}"#).await;
         let until = reply["until"].as_u64().unwrap();
-        // A lease lasts one unit, and the next one begins two units after its
-        // end. A slow grantor may answer an old request, so only the time of the response shows that.
+        // A lease lasts one unit, and the next lease begins two units after its end. A slow grantor
+        // may respond to an old request, so only the time of the response shows that.
         let granted_by = clock_of_nodes_ms() / 50;
         assert!(granted_by >= over + 2, "{granted_by} after {over}");
         assert!((over..=granted_by + 1).contains(&until), "{until}");
         over = until;
-        // What the grantor has promised, it knows after a crash.
+        // The grantor remembers its promise after a crash.
         cluster.kill(1);
         cluster.start(1);
     }
 }
 
-/// Leases that end at a moment of the leader's clock would bind them for hours.
+/// Leases that end at a time of the leader's clock would bind the followers for hours.
 #[tokio::test]
 async fn followers_are_bound_no_longer_by_a_leader_whose_clock_is_hours_ahead() {
     let mut cluster = Cluster::new("paxos", 3);
@@ -348,7 +349,7 @@ async fn followers_are_bound_no_longer_by_a_leader_whose_clock_is_hours_ahead() 
         cluster.start(node);
     }
     surely(&mut *cluster.client(1, true), &write(1, 5)).await;
-    // The least patient one, as a rule.
+    // The leader is usually the node with the shortest timeout.
     let leader = cluster.leader().await;
     let mut client = cluster.client(leader % 3 + 1, true);
     assert_eq!(surely(&mut *client, &read(1)).await, Value::Int(5));
@@ -386,7 +387,7 @@ async fn a_place_to_crash_is_refused_where_it_cannot_be_meant() {
             "{reply:?}"
         );
     }
-    // Asked for and given up again.
+    // Request a crash, and then withdraw the request.
     for body in [
         r#"{"type": "crash_at", "after": "answer", "ordinal": 3}"#,
         r#"{"type": "crash_at"}"#,

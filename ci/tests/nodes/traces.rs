@@ -1,5 +1,5 @@
-//! Traces of real nodes: those of right ones are held against their machine
-//! after every test here; these are about what is noticed.
+//! Tests that the checker of traces notices mistakes. The traces of correct nodes are checked
+//! against their state machine after every test in this folder.
 
 use std::fs;
 
@@ -9,8 +9,8 @@ use tribunal_runtime::trace::{TraceLine, Violation};
 use super::cluster::{Cluster, until, write};
 use crate::support::{json, tribunal};
 
-/// Three nodes that have served writes of several clients at once, and one of
-/// which was killed and started again meanwhile.
+/// Returns three nodes that have served writes of several clients at once. One node was killed and
+/// restarted in the meantime.
 async fn served(arguments: &[&'static str]) -> Cluster {
     let mut cluster = Cluster::new("raft", 3);
     cluster.arguments = arguments.to_vec();
@@ -22,7 +22,7 @@ async fn served(arguments: &[&'static str]) -> Cluster {
             let mut client = cluster.client(1, true);
             writers.spawn(async move {
                 for value in 0..10 {
-                    // Whether it took effect is for other tests to say.
+                    // Other tests check whether the write took effect.
                     client.invoke(&write(key, 10 * round + value)).await;
                 }
             });
@@ -37,7 +37,7 @@ async fn served(arguments: &[&'static str]) -> Cluster {
     cluster
 }
 
-/// What is wrong with nodes that break a rule of the runtime. Their disks are
+/// Returns the violation in the traces of nodes that break a rule of the runtime. Their disks are
 /// slow enough for something to happen while a frame is written.
 async fn violation_of(mutant: &'static str) -> Violation {
     let mut cluster = served(&["--mutant", mutant, "--disk-delay-ms", "10"]).await;
@@ -70,14 +70,14 @@ async fn an_incarnation_that_is_not_raised_is_noticed() {
 
 type Change = fn(&mut Vec<TraceLine>);
 
-/// The place of a line in the middle of those that are wanted.
+/// Returns the position of the middle line among the wanted lines.
 fn place(lines: &[TraceLine], wanted: fn(&TraceLine) -> bool) -> usize {
     let places = lines.iter().enumerate().filter(|(_, line)| wanted(line));
     let places: Vec<usize> = places.map(|(place, _)| place).collect();
     places[places.len() / 2]
 }
 
-/// A trace with one line changed; what is wrong with it.
+/// Changes one line of a trace, and returns the resulting violation.
 fn changed(cluster: &mut Cluster, node: u8, change: Change) -> Violation {
     let path = cluster.plan(node).trace.clone().unwrap();
     let before = fs::read_to_string(&path).unwrap();
@@ -181,7 +181,7 @@ mod sweeps {
                 start.found.0 ^= 1;
             }),
             (1, "is delivered once more than", |lines| {
-                // What leaves at the very end is missed by nobody.
+                // Outputs that are missing at the very end of a trace are no mistake.
                 let leaves = place(lines, |line| matches!(line, TraceLine::Leaves(_)));
                 lines.truncate(leaves);
             }),

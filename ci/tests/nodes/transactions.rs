@@ -1,4 +1,4 @@
-//! Transactions of `mvcc` that span requests.
+//! Tests transactions of `mvcc` that span requests.
 
 use serde_json::{Value, json};
 
@@ -12,7 +12,7 @@ async fn begin(cluster: &Cluster) -> Value {
     .await
 }
 
-/// The reply to a request about the key 1.
+/// Sends a request about the key 1, and returns the reply.
 async fn step(cluster: &Cluster, transaction: &Value, kind: &str, value: i64) -> Value {
     let body = json!({"type": kind, "transaction": transaction, "key": 1, "value": value});
     cluster.ask(1, &body.to_string()).await.into()

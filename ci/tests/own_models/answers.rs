@@ -1,4 +1,4 @@
-//! Runs in which one answer is of a kind that no client expects.
+//! Tests runs in which one response is of a kind that no client expects.
 
 use std::fs;
 
@@ -23,7 +23,8 @@ const NODE: &str = "import socket, sys
 server = socket.create_server((sys.argv[1], 7000))
 while True: server.accept()";
 
-/// It keeps the counters itself, in a file that outlasts it, and gives one odd answer to a read.
+/// A driver that keeps the counters itself, in a file that outlasts it, and gives one odd response
+/// to a read.
 const DRIVER: &str = "import json, os, threading, tribunal_driver
 lock = threading.Lock()
 def perform(_, f, key, value):

@@ -1,4 +1,4 @@
-//! The commands that run a system with a model or a checker of its own.
+//! Tests the commands that run a system with a model or a checker of its own.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -19,7 +19,7 @@ impl Rooms {
         let created = tribunal(&["adapter", "new", &rooms.path(""), "--model"]);
         assert_eq!(created.code, 0, "{}", created.stderr);
 
-        // Tribunal supplies it.
+        // Tribunal supplies this helper.
         fs::remove_file(rooms.path("tribunal_driver.py")).unwrap();
         rooms
     }
@@ -69,7 +69,7 @@ impl Rooms {
             .collect()
     }
 
-    /// Lets `bookings` answer with the state of so many seconds ago.
+    /// Makes `bookings` respond with the state of `seconds` seconds ago.
     fn cache_bookings(&self, seconds: &str) -> &Rooms {
         let cached = format!(
             "return next((old for at, old in past.get(day, [])[::-1] if at < time.time() - {seconds}), {{}})"
@@ -132,8 +132,8 @@ fn a_checker_stands_next_to_a_built_in_workload() {
     );
 }
 
-/// The history of one day on which a kill brings a cancelled booking back. Other guests come and go
-/// before the booking, and between the kill and the read that shows it.
+/// Returns the history of one day on which a kill brings a cancelled booking back. Other guests
+/// come and go before the booking, and between the kill and the read that shows it.
 fn history_with_kill(guests_before: usize, guests_after: usize) -> String {
     let call = |f: &str, argument: Value, answer: Value| {
         [("invoke", argument), ("ok", answer)].map(
@@ -164,7 +164,8 @@ fn history_with_kill(guests_before: usize, guests_after: usize) -> String {
 mod sweeps {
     use super::*;
 
-    /// Rooms that mail a booking after so many seconds. Until then, `unmailed` of its day is 1.
+    /// Returns rooms that mail a booking after `delay` seconds. Until then, `unmailed` of its day
+    /// is 1.
     fn rooms_with_mail(delay: &str, settle: &str) -> Rooms {
         let unmailed = format!(
             "    if f == 'unmailed':\n        return int(time.time() < booked.get(day, 0) + {delay})\n    \
@@ -251,7 +252,7 @@ mod sweeps {
         assert!(check.contains("expected 0. If the system only"), "{check}");
         assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
 
-        // A run that ends earlier leaves a beginning of this history.
+        // A run that ends earlier leaves a prefix of this history.
         let text = fs::read_to_string(rooms.path("runs/latest/history.jsonl")).unwrap();
         let is_due = |line: &&str| line.contains("unmailed") && line.contains("\"final\"");
         let early: Vec<&str> = text.lines().take_while(|line| !is_due(line)).collect();
@@ -308,7 +309,8 @@ mod sweeps {
         assert_eq!(code, 1, "{report} {stderr}");
     }
 
-    /// An odd number of writes, or each booking could be cancelled again.
+    /// The flags for a short `crashes`. The number of writes is odd, or each booking could be
+    /// cancelled again.
     const FEW_CRASHES: [&str; 4] = ["--writes", "5", "--one-round", "--workload-only"];
 
     #[test]
@@ -363,8 +365,8 @@ mod sweeps {
         assert_eq!(rooms.verify_latest(&["--trust"]).0, 1);
     }
 
-    /// The proof on a busy key is not the smallest one, or too large to list. Either way, right answers
-    /// come between the kill and the wrong one.
+    /// The counterexample on a busy key is not the smallest, or is too large to list. Either way,
+    /// right responses come between the kill and the wrong response.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_kill_is_named_even_if_its_loss_shows_several_operations_later() {

@@ -1,4 +1,4 @@
-//! The models of real systems in `docs/examples`.
+//! Tests the models of real systems in `docs/examples`.
 
 mod needs_servers {
     use serde_json::Value;

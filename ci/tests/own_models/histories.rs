@@ -1,4 +1,4 @@
-//! `verify --model` and `--check`, and the Python helper.
+//! Tests `verify --model` and `--check`, and the Python helper.
 
 use std::fs;
 
@@ -24,8 +24,8 @@ pub(super) fn verify_file(source: &str, (name, text): (&str, &str), flags: &[&st
     done
 }
 
-/// Checks `[f, value, answer]` of one client after the other against the class `Model`. Without an
-/// answer, the outcome is unknown.
+/// Checks `[f, value, answer]` of one client after the other against the class `Model`. Without
+/// `answer`, the outcome is unknown.
 pub(super) fn verify(class: &str, operations: Value) -> Done {
     let mut text = String::new();
     for (operation, place) in operations.as_array().unwrap().iter().zip(0..) {

@@ -1,4 +1,4 @@
-//! Models and checkers of the user's own.
+//! Tests of users' own models and checkers.
 //!
 //! | module | tests |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Fields of a history that change what an operation does.
+//! Tests the fields of a history that change what an operation does.
 
 use super::histories::{assert_ends, verify_file};
 

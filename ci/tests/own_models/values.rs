@@ -1,4 +1,4 @@
-//! Numbers, words and states keep their meaning on the way to a model or a checker.
+//! Tests that numbers, words and states keep their meaning on the way to a model or a checker.
 
 use serde_json::json;
 
@@ -57,7 +57,8 @@ class Model:
     assert_ends(&verify(model, history), 0, &[]);
 }
 
-/// Each part is changed in a step of its own, so a change that is not seen is lost.
+/// A model whose state has many types of parts. Each part is changed in a step of its own, so a
+/// change that is not seen is lost.
 const PARTS: &str = "
 import array, collections as c, decimal, enum, random
 EMPTY = object()

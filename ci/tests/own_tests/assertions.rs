@@ -1,4 +1,4 @@
-//! Patterns for logs, and the assertions of Antithesis's SDKs.
+//! Tests patterns for logs, and the assertions of Antithesis's SDKs.
 
 use serde_json::json;
 
@@ -6,7 +6,7 @@ use super::{KILL, Scripted, assert_says, check};
 
 const TEST: &str = "[test]\nfinally = ['true']";
 
-/// A line as the SDK for Rust writes it.
+/// Returns a line as the SDK for Rust writes it.
 fn assertion(kind: &str, message: &str, condition: bool) -> String {
     format!(
         r#"{{"antithesis_assert":{{"assert_type":"{kind}","condition":{condition},"message":"{message}","location":{{"file":"src/log.rs","begin_line":7}},"hit":true,"must_hit":true,"id":"{message}","details":{{"index":4}}}}}}"#
@@ -146,7 +146,7 @@ mod sweeps {
             "{report}"
         );
 
-        // A busy machine needs longer for a whole run.
+        // A busy host needs longer for a whole run.
         let limits = ["--for=3s", "--for=12s", "--for=48s"];
         let soak_with_a_run = |limit| {
             let (code, report) = system.command("soak", "1s", &[], &[limit]);

@@ -1,4 +1,4 @@
-//! Set-up, host names, upgrades, members, and faults on clients.
+//! Tests set-up, host names, upgrades, members, and faults on clients.
 
 use serde_json::Value;
 

@@ -1,11 +1,12 @@
-//! `[test]`, the command after `--`, and test templates.
+//! Tests `[test]`, the command after `--`, and test templates.
 
 use std::fs;
 
 use super::{KILL, Scripted, assert_says, check};
 use crate::support::{TestFolder, json, short_deadline};
 
-/// Waits for the restart of n1 if it begins during the load, so that it meets a fault on any machine.
+/// A command that waits for the restart of n1 if it begins during the workload, so that it overlaps
+/// a fault on any host.
 const AWAITS_RESTART: &str = "grep -qs invoke {run}/history.jsonl || exit 0; \
                               until [ $(wc -l <{run}/nodes/1/data/starts) = 2 ]; do sleep 0.05; done";
 
@@ -136,7 +137,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run all"]
     fn a_fault_is_added_if_no_execution_under_the_others_had_a_result() {
         // The trial passes. After it, nothing has a result until the seed's two kills are over. The
-        // execution that first sees their end may have begun under the second one.
+        // execution that first sees their end may have begun under the second kill.
         let command = "mkdir {run}/tried || [ -d {run}/healed ] || { \
             [ $(grep -c edge.:.end {run}/history.jsonl) -ge 2 ] && mkdir {run}/healed; exit 75; }";
         let tables = format!("[test]\ncommand = ['sh', '-c', '{command}']\nno-result = [75]");

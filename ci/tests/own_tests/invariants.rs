@@ -1,4 +1,4 @@
-//! The invariants of a protocol, from the lines of its nodes.
+//! Tests the invariants of a protocol that are checked on the log lines of its nodes.
 
 use super::{KILL, Scripted, assert_says, check};
 

@@ -1,5 +1,5 @@
-//! The user's own tests and assertions, and what an operator does with a cluster. The nodes are
-//! shell scripts, which start at once.
+//! Tests of users' own tests and assertions, and of an operator's actions on a cluster. The nodes
+//! are shell scripts, which start at once.
 
 mod assertions;
 mod clusters;
@@ -15,15 +15,15 @@ use serde_json::Value;
 
 use crate::support::{TestFolder, json};
 
-/// A kill of n1, for a load of one second.
+/// A kill of n1, for a workload of one second.
 const KILL: &str = r#"{"at": "400ms", "for": "200ms", "fault": "kill", "targets": ["n1"]}"#;
 
 /// A system whose nodes run a script, and then wait.
 struct Scripted(TestFolder);
 
 impl Scripted {
-    /// `rest` continues the table `[node]`. The script runs in the node's folder, and can ask whether
-    /// `$starts` is 1.
+    /// Creates a system. `rest` continues the table `[node]`. The script runs in the node's folder,
+    /// where `$starts` is 1 at the first start.
     fn new(script: &str, rest: &str) -> Scripted {
         let system = Scripted(TestFolder::new());
         let count = "echo >>data/starts; starts=$(wc -l <data/starts)";
@@ -55,7 +55,7 @@ impl Scripted {
         fs::read_to_string(self.path(name)).unwrap()
     }
 
-    /// Runs a load of one second with these faults. `words` may end with a test after `--`.
+    /// Runs a workload of one second with these faults. `words` may end with a test after `--`.
     fn run(&self, faults: &[&str], words: &[&str]) -> (i32, Value) {
         self.run_for("1s", faults, words)
     }

@@ -1,10 +1,10 @@
-//! Multicast and broadcast on a switch.
+//! Tests multicast and broadcast on the virtual network.
 
 mod needs_switch {
     use crate::own_tests::{Scripted, check};
 
-    /// Sends to three kinds of address without naming a device. It prints what it hears from n1, and
-    /// each silence of half a second.
+    /// A node that sends to three kinds of address without naming a device. It prints the packets
+    /// that it gets from n1, and each silence of half a second.
     const NODE: &str = r#"
 import socket, sys, time
 

@@ -1,10 +1,11 @@
-//! The rules of Antithesis's templates: last commands, quiet periods, and contact with the nodes.
+//! Tests the rules of Antithesis's templates: last commands, quiet periods, and contact with the
+//! nodes.
 
 use serde_json::Value;
 
 use super::{KILL, Scripted, assert_says};
 
-/// A system with one template, whose commands are these scripts for bash.
+/// Creates a system with one template, whose commands are these scripts for bash.
 fn with_template(node: &str, environment: &str, commands: &[(&str, &str)]) -> Scripted {
     let table = format!("[test]\nfolder = 'template'\nenvironment = {{ {environment} }}");
     let system = Scripted::new(node, &table);
@@ -57,7 +58,7 @@ mod needs_switch {
             let commands = [("first_a", connects), ("parallel_driver_b", driver)];
             let system = with_template("", "NODE = '{n1}'", &commands);
 
-            // The harness's own probes are no contact.
+            // The harness's own probes do not count as contact.
             let probe = "ready = { command = ['bash', '-c', 'true </dev/tcp/{address}/7000; :'] }";
             let manifest = system.read("system.toml");
             let manifest = manifest.replace("ready = { log = \"^up$\" }", probe);

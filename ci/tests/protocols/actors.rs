@@ -8,7 +8,8 @@ use stateright::actor::register::RegisterMsg;
 use stateright::actor::{Actor, Id, Out};
 use tribunal::Registration;
 
-/// The first server keeps the value, and answers the clients of the others too.
+/// A register whose first server keeps the value, and responds to the clients of the other servers
+/// too.
 struct Central {
     saves: bool,
 }
@@ -22,7 +23,7 @@ enum Forwarded {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Kept {
     value: char,
-    /// A message can arrive twice.
+    /// The writes that were applied, which are tracked because a message can arrive twice.
     written: BTreeSet<u64>,
 }
 
@@ -73,7 +74,8 @@ impl Actor for Central {
     }
 }
 
-/// The only server. It takes a write each time that it gets it, unless it has seen the client before.
+/// A register with only one server. The server applies a write each time that it receives it,
+/// unless it has seen the client before.
 struct Single {
     first: char,
     has_sessions: bool,

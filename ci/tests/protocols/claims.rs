@@ -1,4 +1,4 @@
-//! A check is valid only for what has happened in it, and what was judged.
+//! Tests that a check is valid only for the behaviour that it has actually explored and checked.
 
 use serde::{Deserialize, Serialize};
 use tribunal::protocol::{Bug, Cluster, Host, LastValue, NodeId, Object, Protocol, RequestId};
@@ -34,7 +34,7 @@ impl Object for List {
     }
 }
 
-/// A list on n1, which tells all other nodes of each request, and leaves every append open.
+/// A list on n1, which informs all other nodes of each request, and leaves every append open.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Doubts(Vec<u64>);
 
@@ -64,7 +64,7 @@ impl Protocol for Doubts {
 
         let mut returned = List::perform(&mut self.0, &call);
         if call == Call::Read && host.is("invents") {
-            // An earlier answer would tell the judge the order of some appends.
+            // An earlier response would show the checker the order of some appends.
             if returned.len() < 9 {
                 return host.refuse(request, "too early");
             }

@@ -1,5 +1,4 @@
-//! A protocol whose wrong versions need what happens at once: two reads, a lost message, a
-//! late copy.
+//! A protocol whose seeded bugs need concurrent events: two reads, a lost message, a late copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use tribunal::protocol::objects::{Register, RegisterCall};
 use tribunal::protocol::{Bug, Host, LastValue, NodeId, Protocol, RequestId, Span};
 
-/// Who keeps the number.
+/// The node that keeps the number.
 const KEEPER: NodeId = NodeId(1);
 
-/// Which start of a node it is, and which of its questions.
+/// The number of a node's start, and the number of its request within that start.
 type Round = (u64, u64);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -26,7 +25,7 @@ pub struct Kept {
     starts: u64,
 }
 
-/// A node that hands on to the keeper what clients ask.
+/// A node that forwards its clients' requests to the keeper.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Forwards {
     kept: Kept,

@@ -1,5 +1,5 @@
-//! Libraries as protocols: the one that a new crate begins with, and one with an incomplete
-//! fingerprint.
+//! Tests libraries as protocols: the library that a new crate begins with, and a library with an
+//! incomplete fingerprint.
 
 use tribunal::protocol::objects::{Register, RegisterCall};
 use tribunal::protocol::{Command, Library, NodeId, Output, Setup};
@@ -26,7 +26,7 @@ fn a_command_gets_its_own_protocol_if_another_test_has_one_of_the_same_name() {
     }
 }
 
-/// Tells others at every fifth tick only.
+/// A library that messages the other nodes only at every fifth tick.
 pub struct Forgetful {
     ticks: u8,
     tells_all: bool,
@@ -98,7 +98,7 @@ fn a_goal_that_is_never_reached_ends_the_check() {
 fn a_fingerprint_that_leaves_something_out_is_an_error() {
     let typed = |words| tribunal::typed([library::<Forgetful>()], words);
     let few = "check forgetful --profile pair --timers 3";
-    // Nobody is ever answered, which is no flaw of the fingerprint.
+    // No client ever gets a response, which is no flaw of the fingerprint.
     assert_ne!(typed(few), 254);
     assert_eq!(typed(&format!("{few} --bug left-out")), 254);
 }

@@ -1,4 +1,4 @@
-//! Protocols of one's own: the one that a new crate begins with, and those of the
+//! Tests of users' own protocols: the protocol that a new crate begins with, and those of the
 //! manual.
 
 #[path = "../../../docs/examples/abd/src/abd.rs"]
@@ -62,7 +62,8 @@ fn the_manuals_property_about_paths_finds_a_forgotten_timer() {
     assert_eq!((check(""), check("--bug forgets-to-resend")), (0, 1));
 }
 
-/// The guide's test compiles the page's whole file. Each shorter piece stands in a crate that is tested here.
+/// The guide's test compiles the page's whole file. Each shorter piece is part of a crate that is
+/// tested here.
 #[test]
 fn the_page_shows_what_the_crates_have() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
@@ -166,7 +167,7 @@ mod long_sweeps {
         }
     }
 
-    /// Each is found without a word about bounds.
+    /// Each bug is found without any flag for bounds.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
     fn what_only_happens_at_once_is_in_every_check() {

@@ -1,4 +1,5 @@
-//! Mistakes that people make when they write a protocol: each is named, with its place.
+//! Mistakes that people make when they write a protocol. A check must name each mistake, with its
+//! place.
 
 use std::collections::HashSet;
 use std::fmt::Write as _;

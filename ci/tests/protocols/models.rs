@@ -1,4 +1,4 @@
-//! Models and actors that were written for stateright, with properties of their own.
+//! Tests models and actors that were written for stateright, with properties of their own.
 
 use std::borrow::Cow;
 

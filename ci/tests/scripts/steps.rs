@@ -1,4 +1,5 @@
-//! Commands and starts, on nodes that only note how they were started.
+//! Tests the steps that run commands and start nodes, on nodes that only note how they were
+//! started.
 
 use std::fs;
 
@@ -25,7 +26,7 @@ exec sleep 600
 """
 "#;
 
-/// The driver is the store, so that no step can disturb the workload.
+/// A driver that is the store itself, so that no step can disturb the workload.
 const DRIVER: &str = "
 import tribunal_driver
 

@@ -6,7 +6,8 @@ use std::{env, fs, thread};
 
 use tempfile::TempDir;
 
-/// `.ci/run` names a folder here, which gets a copy of the folders of each failed test.
+/// The environment variable in which `.ci/run` names a folder, which gets a copy of the folders of
+/// each failed test.
 const KEEP_VARIABLE: &str = "KEEP_FAILED_TESTS_IN";
 
 pub struct TestFolder(TempDir);
@@ -25,7 +26,7 @@ impl TestFolder {
     }
 
     fn copy_into(&self, kept: &Path) -> std::io::Result<()> {
-        // An upload refuses names with a colon, and skips those that begin with a dot.
+        // An upload refuses names with a colon, and skips names that begin with a dot.
         let test = thread::current()
             .name()
             .unwrap_or("unnamed")

@@ -21,14 +21,14 @@ use serde_json::Value;
 
 pub use self::folder::TestFolder;
 
-/// What came of a command.
+/// The exit code and the output of a command.
 pub struct Done {
     pub code: i32,
     pub stdout: String,
     pub stderr: String,
 }
 
-/// Where a command says that it listens.
+/// Returns the address at which a command says that it listens.
 pub fn address(stderr: &mut impl BufRead) -> String {
     let found = said(stderr, |line| {
         let address = line.split("http://").nth(1)?;
@@ -37,10 +37,10 @@ pub fn address(stderr: &mut impl BufRead) -> String {
     found.expect("it says where it listens")
 }
 
-/// Head and body of what is answered there.
+/// Sends an HTTP request, and returns the head and the body of the response.
 pub fn fetch(address: &str, path: &str, headers: &str) -> (String, String) {
     let mut stream = None;
-    // Some say where before they listen there.
+    // Some commands print their address before they listen there.
     until(Duration::from_secs(20), || {
         stream = TcpStream::connect(address).ok();
         stream.is_some()
@@ -60,14 +60,15 @@ pub fn tribunal(arguments: &[&str]) -> Done {
     done(&output)
 }
 
-/// Runs it with `--format json`; the object, if there is one.
+/// Runs `tribunal` with `--format json`. Returns the exit code, the object if there is one, and
+/// stderr.
 pub fn json(arguments: &[&str]) -> (i32, Value, String) {
     let done = tribunal(&[arguments, &["--format", "json"]].concat());
     (done.code, object(&done.stdout), done.stderr)
 }
 
-/// Like [`json`], with a time for `flag`: first `seconds`, then longer ones until enough has
-/// happened. A slow machine does little in a few seconds. A violation or an error is never repeated.
+/// Like [`json`], with a time for `flag`: first `seconds`, then longer times until enough has
+/// happened. A slow host does little in a few seconds. A violation or an error is never repeated.
 pub fn json_until(
     arguments: &[&str],
     (flag, seconds): (&str, u32),
@@ -123,23 +124,22 @@ pub fn is_invalid(answer: &Value) -> bool {
     answer["verdict"] == "invalid"
 }
 
-/// Starts it with `--format json`, and does not wait.
+/// Starts `tribunal` with `--format json`, and does not wait.
 pub fn start(arguments: &[&str]) -> Child {
     let mut command = command(&[arguments, &["--format", "json"]].concat());
     command.stdout(Stdio::piped()).stderr(Stdio::null());
     command.spawn().expect("the binary runs")
 }
 
-/// Starts it as it is typed, and does not wait; stdout and stderr are to be
-/// read.
+/// Starts `tribunal` with just these arguments, and does not wait. The caller must read stdout and
+/// stderr.
 pub fn spawn(arguments: &[&str]) -> Child {
     let mut command = command(arguments);
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().expect("the binary runs")
 }
 
-/// Starts it with `--format json` from a shell that has done this before, and
-/// does not wait.
+/// Starts `tribunal` with `--format json` from a shell that first runs `script`, and does not wait.
 pub fn start_behind(script: &str, arguments: &[&str]) -> Child {
     slots::take_slot();
     let mut shell = Command::new("sh");
@@ -151,8 +151,8 @@ pub fn start_behind(script: &str, arguments: &[&str]) -> Child {
     shell.spawn().expect("a shell")
 }
 
-/// The first line that a stream says and that `wanted` makes something of;
-/// none if it ends before.
+/// Reads lines until `wanted` returns a value, and returns that value. Returns `None` if the stream
+/// ends first.
 pub fn said<T>(stream: &mut impl BufRead, mut wanted: impl FnMut(&str) -> Option<T>) -> Option<T> {
     let mut lines = stream.lines().map_while(Result::ok);
     lines.find_map(|line| wanted(&line))
@@ -168,15 +168,15 @@ impl Drop for Killed {
     }
 }
 
-/// The same, with a stderr that can be read.
+/// Like `start`, with a stderr that can be read.
 pub fn start_telling(arguments: &[&str]) -> Child {
     let mut command = command(&[arguments, &["--format", "json"]].concat());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     command.spawn().expect("the binary runs")
 }
 
-/// Starts it with `--format json`, ends it as `timeout` does once it tells of its
-/// progress, and waits: that are two signals, and one wish.
+/// Starts `tribunal` with `--format json`, interrupts it once it reports progress, and waits. As
+/// with `timeout`, the program gets two signals, which must count as one request.
 pub fn interrupted(arguments: &[&str]) -> (i32, Value) {
     let mut child = start_telling(arguments);
     let mut told = BufReader::new(child.stderr.take().expect("stderr is read"));
@@ -190,7 +190,7 @@ pub fn interrupted(arguments: &[&str]) -> (i32, Value) {
     (done.code, object(&done.stdout))
 }
 
-/// Exactly one object, or nothing.
+/// Parses an output that must be exactly one JSON object, or empty.
 pub fn object(stdout: &str) -> Value {
     match stdout.trim().is_empty() {
         true => Value::Null,
@@ -207,13 +207,13 @@ pub fn done(output: &Output) -> Done {
     }
 }
 
-/// Whether this machine lets nodes have networks of their own.
+/// Returns whether this host lets nodes have networks of their own.
 pub fn has_switch() -> bool {
     let (code, said, _) = json(&["doctor"]);
     assert_eq!(code, 0);
     let items = said["items"].as_array().unwrap();
     let switch = items.iter().find(|item| item["name"] == "switch").unwrap();
-    // Whoever is told no is told why, and what to type.
+    // If not, `doctor` must name a remedy.
     assert!(
         switch["able"] == true || switch["mend"].is_string(),
         "{switch}"
@@ -221,7 +221,7 @@ pub fn has_switch() -> bool {
     switch["able"] == true
 }
 
-/// The node processes of the runs that have their folders in `out`.
+/// Returns the node processes of the runs that have their folders in `out`.
 pub fn node_processes(out: &Path) -> Vec<u32> {
     let out = out.canonicalize().expect("the folder is there");
     let is_mine = |pid: &u32| {
@@ -235,7 +235,7 @@ pub fn node_processes(out: &Path) -> Vec<u32> {
     pids.filter(is_mine).collect()
 }
 
-/// Waits until the condition holds, at most `limit`; whether it came to hold.
+/// Waits until the condition holds, for at most `limit`. Returns whether it held.
 pub fn until(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     let deadline = Instant::now() + limit;
     while !condition() {
@@ -247,7 +247,7 @@ pub fn until(limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
     true
 }
 
-/// The history of the only run in a folder, once it has so many lines.
+/// Returns the history of the only run in a folder, once it has at least `lines` lines.
 pub fn history_with_lines(out: &Path, lines: usize) -> Option<PathBuf> {
     let path = out.join("latest/history.jsonl");
     let long_enough = || {
@@ -257,19 +257,19 @@ pub fn history_with_lines(out: &Path, lines: usize) -> Option<PathBuf> {
     until(Duration::from_secs(60), long_enough).then_some(path)
 }
 
-/// What runs it, to be started.
+/// Returns the command that runs `tribunal` with these arguments.
 pub fn command(arguments: &[&str]) -> Command {
     slots::take_slot();
     let mut command = Command::new(env!("CARGO_BIN_EXE_tribunal"));
-    // As if it was installed.
+    // Use the name that an installed program has.
     command.arg0("tribunal");
     command.args(arguments).stdin(Stdio::null());
     command.envs(PATH_WITH_REAL_PYTHON.iter().map(|path| ("PATH", path)));
     command
 }
 
-/// `python3` is often a script of a version manager, which takes longer than Python's own start. The
-/// tests of crashes start it hundreds of times.
+/// A `PATH` that leads to the real Python. `python3` is often a script of a version manager, which
+/// takes longer than Python's own start. The tests of crashes start it hundreds of times.
 static PATH_WITH_REAL_PYTHON: LazyLock<Option<OsString>> = LazyLock::new(|| {
     let mut python = Command::new("python3");
     python.args(["-c", "import sys; print(sys.executable)"]);

@@ -6,13 +6,15 @@ use std::cell::RefCell;
 use std::sync::{Condvar, Mutex};
 use std::thread;
 
-/// A cluster under a test's load waits for about half of the time.
+/// The number of tests that may share a core. A cluster under a test's workload waits for about
+/// half of the time.
 const SLOTS_PER_CORE: usize = 2;
 
 static TAKEN: Mutex<usize> = Mutex::new(0);
 static FREED: Condvar = Condvar::new();
 
-/// The test that is next holds this, so that later ones cannot keep it from the whole host.
+/// A lock that the next test in line holds, so that later tests cannot keep it from getting the
+/// whole host.
 static TURN: Mutex<()> = Mutex::new(());
 
 thread_local! {
@@ -35,7 +37,7 @@ pub fn take_slot() {
     }
 }
 
-/// For a test whose verdict rests on a deadline.
+/// Takes all slots, for a test whose verdict rests on a deadline.
 pub fn take_whole_host() {
     take(slot_count());
 }

@@ -1,4 +1,4 @@
-//! A tab of a browser without a window, for tests that click and measure.
+//! A tab of a headless browser, for tests that click and measure.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -6,7 +6,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// Scripts may use `until(condition)`, which fails after a minute.
+/// The helpers for every script, such as `until(condition)`, which fails after a minute.
 const PRELUDE: &str = "
     const all = selector => [...document.querySelectorAll(selector)];
     const until = async condition => {
@@ -15,7 +15,7 @@ const PRELUDE: &str = "
         }
     };";
 
-/// The name of the browser that is installed.
+/// Returns the name of the browser that is installed.
 pub fn browser() -> &'static str {
     let browsers = ["chromium", "google-chrome", "chromium-browser"];
     let runs = |browser: &&str| Command::new(browser).arg("--version").output().is_ok();
@@ -23,7 +23,7 @@ pub fn browser() -> &'static str {
     found.expect("a browser is installed: apt install chromium")
 }
 
-/// Speaks the DevTools protocol.
+/// A browser tab, which is controlled through the DevTools protocol.
 pub struct Tab {
     requests: ChildStdin,
     answers: BufReader<ChildStdout>,
@@ -35,7 +35,7 @@ pub struct Tab {
 impl Tab {
     pub fn start() -> Tab {
         let profile = tempfile::tempdir().unwrap();
-        // The browser reads requests from descriptor 3, and answers on descriptor 4.
+        // The browser reads requests from descriptor 3, and responds on descriptor 4.
         let mut process = Command::new("sh")
             .args([
                 "-c",
@@ -100,7 +100,7 @@ impl Tab {
         }
         write!(self.requests, "{request}\0").unwrap();
 
-        // Events have no id.
+        // Skip events, which have no id.
         loop {
             let mut message = Vec::new();
             self.answers.read_until(0, &mut message).unwrap();
@@ -115,7 +115,8 @@ impl Tab {
 }
 
 impl Drop for Tab {
-    /// A browser that is killed leaves helper processes, which go on writing to its profile.
+    /// Asks the browser to close. A browser that is killed leaves helper processes, which go on
+    /// writing to its profile.
     fn drop(&mut self) {
         let close = json!({ "id": 1, "method": "Browser.close" });
         let _ = write!(self.requests, "{close}\0");

@@ -19,7 +19,7 @@ pub(super) fn parsed(words: &str) -> CheckArgs {
         .args
 }
 
-/// The request of a command line, which begins with the system.
+/// Returns the request of a command line, which begins with the system.
 pub(super) fn request(words: &str) -> anyhow::Result<CheckRequest> {
     let args = parsed(words);
     args.resolve(&*tribunal_catalog::model(&args.system)?)

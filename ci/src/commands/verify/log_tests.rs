@@ -1,4 +1,4 @@
-//! Logs as people write them, from the file to the report.
+//! Tests of `verify` on logs as people write them, from the file to the report.
 
 mod damage;
 mod files;
@@ -25,7 +25,7 @@ fn verify(text: &str, flags: &[&str]) -> anyhow::Result<FileReport> {
     super::FirstReading::of(&[file], &reading).judge(&reading, None)
 }
 
-/// The reports on the histories in these files, which are called `1`, `2` and so on.
+/// Returns the reports on the histories in these files, which are called `1`, `2` and so on.
 fn verify_files(texts: &[String], flags: &[&str]) -> Vec<FileReport> {
     let folder = tempfile::tempdir().unwrap();
     let mut files = Vec::new();
@@ -40,7 +40,7 @@ fn verify_files(texts: &[String], flags: &[&str]) -> Vec<FileReport> {
     judge_all(&groups, &reading, Vec::new()).0
 }
 
-/// `PROPTEST_CASES` asks for more.
+/// Returns a configuration with a fixed seed. Set `PROPTEST_CASES` for more cases.
 fn seeded() -> Config {
     Config {
         rng_seed: RngSeed::Fixed(1),

@@ -1,8 +1,9 @@
-//! A set-up for Antithesis, with its commands in an image.
+//! Tests a set-up for Antithesis, with its commands in an image.
 
 use super::super::project::{Project, assert_has};
 
-/// The commands fail unless `client` has done its set-up, which outlasts its start.
+/// Creates a project whose commands fail unless `client` has done its set-up, which outlasts its
+/// start.
 fn project() -> Project {
     let project = Project::new(
         r#"

@@ -1,4 +1,4 @@
-//! A volume, the writable layer and a bind mount are each a part of the node's disk.
+//! Tests that a volume, the writable layer and a bind mount are each a part of the node's disk.
 
 use super::super::project::Project;
 use crate::support::note_repetition;
@@ -61,7 +61,8 @@ fn crashes_finds_a_missing_sync_wherever_the_files_are() {
 #[test]
 #[ignore = "needs Docker: run by .ci/run all"]
 fn a_power_loss_takes_only_what_is_not_synced() {
-    // It appends to two files, and syncs one. Its log has the lines of that one after each step.
+    // The service appends to two files, and syncs one of them. After each step, it logs the lines
+    // of the synced file.
     let project = Project::new(
         r#"
         services:
@@ -82,7 +83,7 @@ fn a_power_loss_takes_only_what_is_not_synced() {
     );
     project.write("bound/old", "of the user\n");
 
-    // The last two files are copied up.
+    // The last two files are copied up from the image.
     for (folder, synced) in [
         ("/volume", "new"),
         ("/tmp", "new"),

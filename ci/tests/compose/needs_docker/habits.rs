@@ -1,4 +1,4 @@
-//! The habits of entry points, Compose files and test suites that work under Docker.
+//! Tests the habits of entry points, Compose files and test suites that work under Docker.
 
 use super::super::project::{Project, assert_has};
 

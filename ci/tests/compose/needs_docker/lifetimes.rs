@@ -1,4 +1,5 @@
-//! When a container is ready, and what the ends of containers and of commands in them mean.
+//! Tests when a container counts as ready, and how the exits of containers and of commands in them
+//! are treated.
 
 use super::super::project::{Project, assert_has};
 

@@ -1,4 +1,4 @@
-//! A dozen services print what they see, under Docker and in a run.
+//! Compares runs with Docker: a dozen services print their view of their container under both.
 
 use std::process::Command;
 use std::time::Duration;

@@ -1,9 +1,10 @@
-//! Runs of a small stack, with an ordinary test suite and with a strict one.
+//! Tests runs of a small stack, with an ordinary test suite and with a strict suite.
 
 use super::super::project::{Project, assert_has};
 
-/// `app` has a pool of one connection to `db`, and answers each request with the one of `db`. With
-/// `RECONNECTS=false`, it never opens another. Nothing waits for the job `seed`.
+/// A stack in which `app` has a pool of one connection to `db`, and responds to each request with
+/// the response of `db`. With `RECONNECTS=false`, it never opens another connection. Nothing waits
+/// for the job `seed`.
 const STACK: &str = r#"
 services:
   db:
@@ -220,7 +221,7 @@ fn an_edit_is_built_and_a_replay_says_that_the_image_has_changed() {
     assert_has(&said, &["the image of app has changed"]);
     assert_has(&project.log("app"), &["the second"]);
 
-    // The cache has both, until it is too small for them.
+    // The cache has both images, until it is too small for them.
     let count = || {
         project.run("images", &[]).1["images"]
             .as_array()

@@ -1,4 +1,4 @@
-//! The user's own things are safe, and a run leaves nothing behind.
+//! Tests that a run does not change the user's own files, and leaves nothing behind.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -14,7 +14,8 @@ fn exit_code<P: Protocol>(command: &str, flags: &str) -> u8 {
     tribunal::typed([tribunal::system::<P>()], &words)
 }
 
-/// The protocol is valid within small bounds, and both searches and seeds find its bug.
+/// Asserts that the protocol is valid within small bounds, and that both searches and seeds find
+/// its bug.
 fn assert_true_verdicts<P: Protocol>(bounds: &str) {
     assert_eq!(exit_code::<P>("check", bounds), 0);
     assert_eq!(exit_code::<P>("simulate", "--seeds 1..100"), 0);

@@ -23,7 +23,7 @@ pub enum Message {
 pub struct Safra {
     is_active: bool,
     is_black: bool,
-    /// The messages of work that it has sent, less those that it has received.
+    /// The number of work messages that the node has sent, less the number that it has received.
     count: i64,
     token: Option<Token>,
     has_detected: bool,
@@ -110,7 +110,7 @@ impl Protocol for Safra {
 }
 
 impl Safra {
-    /// An active node works on. A passive one passes on the token, if it has that.
+    /// Lets an active node work on. A passive node passes the token on, if it has the token.
     fn go_on(&mut self, host: &mut Host<'_, Self>) {
         if self.is_active {
             host.set_timer((), Span::Retry);

@@ -1,4 +1,4 @@
-//! One damaged line never makes an invalid file valid in silence, and costs no other line.
+//! Tests that one damaged line never silently makes an invalid file valid, and costs no other line.
 
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -150,7 +150,7 @@ enum Damage {
 }
 
 impl Damage {
-    /// Returns the number of operations that the line now has parts of.
+    /// Damages a line, and returns the number of operations that the line now has parts of.
     fn apply(self, lines: &mut Vec<String>, at: usize, cut: Index) -> usize {
         let line = lines[at].clone();
         let (start, end) = line.split_at(1 + cut.index(line.len() - 1));
@@ -207,7 +207,8 @@ proptest! {
             let at = line.index(sample.lines.len());
             let touched = damage.apply(&mut sample.lines, at, cut);
 
-            // A first cell that has run into the next line is only the name of another client.
+            // A first cell that has run into the next line just looks like the name of another
+            // client.
             let has_only_new_name = touched == 2 && is_only_a_name(&sample.lines[at], &sample);
             let text = sample.text();
             let report = match verify(&text, &["--from", sample.format]) {
@@ -227,7 +228,8 @@ proptest! {
     }
 }
 
-/// Whether two lines together have the form of one, which no reader can tell from a whole line.
+/// Returns whether two joined lines have the form of a single line, so that no reader can tell that
+/// they are damaged.
 fn is_only_a_name(line: &str, sample: &Sample) -> bool {
     match sample.format {
         _ if line.contains('\0') => false,

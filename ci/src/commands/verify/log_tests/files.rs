@@ -1,4 +1,4 @@
-//! One file for each client.
+//! Tests of histories that are spread over several files, such as one file for each client.
 
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -75,7 +75,7 @@ fn two_tests_with_the_same_clients_and_values_stay_apart() {
     assert_eq!(verdicts(&texts, &[]), [Valid, Valid]);
     assert_eq!(verdicts(&texts, &["--files", "together"]), [Invalid]);
 
-    // These may be two processes whose stores never hear of each other.
+    // These logs may come from two processes whose stores never hear of each other.
     assert_eq!(verdicts(&logs(first, "a,put,x,2,30,40"), &[]), [Unknown]);
 }
 
@@ -102,7 +102,7 @@ fn a_client_goes_on_in_a_rotated_log() {
     let [earlier, later] = logs("a,acquire,l,,10,20", "a,release,l,,30,40");
     assert_eq!(verdicts(&[later, earlier.clone()], &flags), [Valid]);
 
-    // This one has begun while the other was still at work.
+    // The client of this log began while the other client of the same name was still at work.
     let [_, namesake] = logs("", "a,acquire,m,,5,8 a,release,l,,30,40");
     assert_eq!(verdicts(&[earlier, namesake], &flags), [Invalid]);
 }

@@ -1,10 +1,11 @@
-//! Readings that do not fit their log, and flags that must be obeyed.
+//! Tests of logs that do not fit the way in which they are read, and of flags that must be obeyed.
+//! A *question* is the verdict unknown, with a flag that would settle it.
 
 use tribunal_terminal::exit::Conclusion::{self, Invalid, Unknown, Valid};
 
 use super::verify;
 
-/// Calls of one client that follow each other, with the fields of these lines.
+/// Returns a log of consecutive calls of one client, with the fields of these lines.
 fn calls(lines: &[&str]) -> String {
     let line = |(fields, at): (&&str, u32)| {
         format!("{{\"client\":1,\"key\":\"x\",\"start\":{at}0,\"end\":{at}5,{fields}}}\n")
@@ -45,7 +46,7 @@ fn the_pauses_of_clients_show_the_unit_of_their_starts() {
         text
     };
 
-    // The last two are nanoseconds since boot that look like a time since 1970.
+    // The last two cases are nanoseconds since boot that look like a time since 1970.
     for (first, per_milli) in [
         (50, 1_000),
         (1_800_000_000, 1_000_000),
@@ -118,7 +119,7 @@ fn a_cas_that_never_answers_may_never_have_swapped() {
     let text = calls(&[PUT, r#""op":"cas","old":1,"new":2,"status":"ok""#, GET]);
     assert_asks(&text, ["--field", "cas.answer=result"], Valid);
 
-    // This one cannot have found another value.
+    // This cas cannot have found another value.
     assert_eq!(
         verdict(&text.replace(r#""old":1"#, r#""old":7"#), &[]),
         Invalid

@@ -1,4 +1,4 @@
-//! An execution on a register with exact times, and the ways in which people log it.
+//! Generates an execution on a register with exact times, and logs it in the ways that people do.
 
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -6,7 +6,7 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-/// Exact times count thousandths of a tick.
+/// One tick of a log's clock. Exact times count thousandths of a tick.
 const TICK: u64 = 1_000;
 pub const THREADS: u64 = 4;
 const CALLS_PER_THREAD: usize = 10;
@@ -20,12 +20,13 @@ pub struct Call {
     end: u64,
 }
 
-/// A linearizable execution. Its calls take from a fraction of a tick to several ticks.
+/// Returns a linearizable execution. Its calls take from a fraction of a tick to several ticks.
 pub fn execute(seed: u64) -> Vec<Call> {
     execute_long(seed, CALLS_PER_THREAD)
 }
 
-/// Its calls are in the order of their effects.
+/// Returns a linearizable execution of a given length, with its calls in the order of their
+/// effects.
 pub fn execute_long(seed: u64, calls_per_thread: usize) -> Vec<Call> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let longest = [TICK / 2, 2 * TICK, 6 * TICK][random.random_range(0..3)];
@@ -36,7 +37,7 @@ pub fn execute_long(seed: u64, calls_per_thread: usize) -> Vec<Call> {
         for _ in 0..calls_per_thread {
             let start = end + random.random_range(1..longest / 4);
             end = start + random.random_range(2..longest);
-            // Only an effect close to one end shows an invented order.
+            // Only an effect close to one end of its call exposes an invented order.
             let effect = if random.random() { start } else { end };
             calls.push((
                 effect,
@@ -96,7 +97,7 @@ pub fn make_read_stale(calls: &mut [Call], thread: u64, place: Index) {
     read.value = *value;
 }
 
-/// The log that one thread writes, in whole ticks.
+/// Returns the log that one thread writes, in whole ticks.
 pub fn log_of_thread(calls: &[Call], thread: u64) -> String {
     let mut text = "thread,op,key,value,start,end\n".to_owned();
     for call in calls.iter().filter(|it| it.thread == thread) {

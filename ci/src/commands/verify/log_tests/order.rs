@@ -1,4 +1,4 @@
-//! No order is invented, and none is forgotten.
+//! Tests that reading a log neither invents an order between calls nor forgets one.
 
 use proptest::prelude::*;
 use tribunal_terminal::exit::Conclusion::{self, Invalid, Unknown, Valid};
@@ -8,7 +8,7 @@ use super::{seeded, verify};
 
 const SESSIONS: &[&str] = &["--field", "client=session"];
 
-/// Whether it may be impossible to tell which start belongs to which end.
+/// Returns whether it may be impossible to tell which start belongs to which end.
 fn mixes_events(style: &Style) -> bool {
     style.shape == Shape::Events && (style.shares_names || style.order == LineOrder::Shuffled)
 }

@@ -1,10 +1,10 @@
-//! The habits of programs that record histories.
+//! Tests of the habits of programs that record histories.
 
 use tribunal_terminal::exit::Conclusion::{self, Invalid, Unknown, Valid};
 
 use super::verify;
 
-/// Calls that follow each other, with the fields of these lines.
+/// Returns a log of consecutive calls, with the fields of these lines.
 fn calls(lines: &[&str]) -> String {
     let line = |(fields, at): (&&str, u32)| {
         format!("{{\"client\":1,\"start\":{at}0,\"end\":{at}5,{fields}}}\n")
@@ -65,7 +65,7 @@ fn one_long_call_does_not_shrink_the_unit_of_durations() {
     let with_long_call = log.clone() + &timeout(1_500, 900) + &timeout(1_505, 2);
     assert_eq!(verdict(&with_long_call, &[]), Valid);
 
-    // Here it fits no gap, but most calls do.
+    // Here the long call fits no gap, but most calls do.
     let with_overlap = log + &timeout(1_500, 2) + &timeout(1_505, 900);
     assert_eq!(verdict(&with_overlap, &[]), Valid);
 }

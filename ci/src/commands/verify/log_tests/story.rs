@@ -1,4 +1,4 @@
-//! A counterexample can be found in its file.
+//! Tests that a reader can find each counterexample in its file.
 
 use expect_test::expect;
 use serde_json::json;
@@ -8,7 +8,7 @@ use tribunal_terminal::output::{Detail, joined};
 use super::super::{FirstReading, Reading, pages};
 use super::verify;
 
-/// The steps of the first example.
+/// Returns the steps of the first counterexample.
 fn steps(text: &str, detail: Detail) -> String {
     let report = verify(text, &[]).unwrap();
     let steps = &report.anomalies.examples[0].steps;

@@ -22,7 +22,8 @@ use self::execution::Execution;
 use self::recorder::Recorder;
 use super::{VerifyArgs, groups, judge_all, seeded};
 
-/// Among fewer logs, the share of questions is chance. `.ci/run all` has this many.
+/// The minimum number of logs for checking the share of questions, which is down to chance among
+/// fewer. `.ci/run all` has this many.
 const LOGS_FOR_SHARE_MIN: usize = 64;
 
 #[derive(Default)]
@@ -33,7 +34,8 @@ struct Tally {
     mistakes: Vec<String>,
 }
 
-/// The joint verdict of these files, with its reason. `None` if some file was refused.
+/// Returns the joint verdict of these files, with its reason. The verdict is `None` if some file
+/// was refused.
 fn verify_all(texts: &[String], flags: &[&str]) -> (Option<Conclusion>, String) {
     let folder = tempfile::tempdir().unwrap();
     let path = |number| folder.path().join(format!("log-{number}"));

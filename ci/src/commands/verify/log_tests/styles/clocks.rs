@@ -19,11 +19,11 @@ pub enum Language {
     Rust,
 }
 
-/// A number of nanoseconds as JSON. Units are in nanoseconds, too.
+/// A way to print a number of nanoseconds as JSON. Units are in nanoseconds, too.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Print {
     Whole(u64),
-    /// `process.hrtime.bigint()` has no other way into JSON.
+    /// A number in a string, because `process.hrtime.bigint()` has no other way into JSON.
     Quoted,
     /// The shortest digits of a float.
     Float(u64),
@@ -51,7 +51,7 @@ enum Origin {
 pub struct Clock {
     pub time: Print,
     pub duration: Print,
-    /// What it shows when the test begins.
+    /// The clock's reading when the test begins.
     zero: u64,
 }
 
@@ -138,7 +138,7 @@ impl Clock {
         let (time, origin) = *times.choose(random).unwrap();
         let zero = match origin {
             Epoch => MIDNIGHT + random.random_range(0..80_000 * SECOND),
-            // From a fresh machine in CI to a server that has run for a year.
+            // The uptimes range from a fresh host in CI to a server that has run for a year.
             Boot => 10_f64.powf(random.random_range(10.0..16.5)) as u64,
             Process => random.random_range(20 * MILLI..5 * SECOND),
             Test => 0,
@@ -156,7 +156,7 @@ impl Clock {
 }
 
 impl Print {
-    /// A float has no room for the nanoseconds since 1970.
+    /// Returns the precision of this format. A float has no room for the nanoseconds since 1970.
     pub fn tick(self) -> u64 {
         match self {
             Print::Whole(tick) | Print::Date(tick) => tick,
@@ -166,7 +166,7 @@ impl Print {
         }
     }
 
-    /// The unit for the name of its field, unless its values have one.
+    /// Returns the unit for the name of the field, unless the values show their own unit.
     pub fn unit(self) -> Option<&'static str> {
         match self {
             Print::Quoted | Print::Whole(1) => Some("ns"),

@@ -1,4 +1,4 @@
-//! What really happened in a test of a key-value store, in nanoseconds since its start.
+//! The true events of a test of a key-value store, in nanoseconds since its start.
 
 use rand::prelude::*;
 use rand_chacha::ChaCha8Rng;
@@ -6,7 +6,7 @@ use tribunal_histories::Kind;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Action {
-    /// What it has found, once it has succeeded.
+    /// A read, with the value that it found, once it has succeeded.
     Get(Option<u64>),
     Put(u64),
     Cas {
@@ -30,17 +30,17 @@ pub struct Call {
 }
 
 pub struct Execution {
-    /// By their ends, which is when most recorders write them.
+    /// The calls, sorted by their ends, which is when most recorders write them.
     pub calls: Vec<Call>,
     pub clients: usize,
     /// The typical length of a call.
     pub latency: u64,
     pub has_errors: bool,
-    /// When all clients have paused, and the second phase of the test begins.
+    /// The time at which all clients have paused, and the second phase of the test begins.
     pub second_phase: Option<u64>,
 }
 
-/// What a client does between its calls.
+/// The behaviour of a client between its calls.
 #[derive(Clone, Copy)]
 enum Pace {
     Busy,
@@ -55,7 +55,7 @@ struct Slot {
 }
 
 impl Execution {
-    /// A linearizable one. Every write has a value of its own.
+    /// Returns a random linearizable execution. Every write has a value of its own.
     pub fn random(random: &mut ChaCha8Rng) -> Execution {
         let mut execution = Execution {
             calls: Vec::new(),

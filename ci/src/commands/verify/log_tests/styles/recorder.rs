@@ -31,7 +31,7 @@ enum Outcomes {
     Http,
 }
 
-/// How a read says that it has found nothing, and a cas that it has not swapped.
+/// The way in which a read says that it has found nothing, and a cas that it has not swapped.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Answers {
     InResult,
@@ -41,7 +41,7 @@ enum Answers {
     CommaOk,
 }
 
-/// What becomes of the fields that a call does not set.
+/// The treatment of the fields that a call does not set.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Unset {
     LeftOut,
@@ -76,7 +76,7 @@ pub struct Recorder {
     outcomes: Outcomes,
     answers: Answers,
     unset: Unset,
-    /// Whether arguments and results stand in `Input` and `Output`, as for Porcupine.
+    /// True if arguments and results are nested in `Input` and `Output`, as for Porcupine.
     is_nested: bool,
     is_csv: bool,
     split: Split,
@@ -175,12 +175,12 @@ impl Recorder {
             says_together: random.random_bool(0.3),
         };
 
-        // A whole test within a few ticks has no times to speak of.
+        // A whole test within a few ticks has no useful times.
         let length = execution.calls.last().unwrap().end;
         while 4 * recorder.coarsest_tick() > length {
             recorder.clock = Clock::random(language, random);
         }
-        // Nor has a log whose durations are all 0 and left out any ends.
+        // A log whose durations are all 0, and all left out, would have no ends.
         let has_durations = matches!(recorder.shape, StartAndDuration | EndAndDuration);
         let lasts = |it: &Call| it.end - it.start >= recorder.clock.duration.tick();
         if has_durations && recorder.unset == Unset::OmitEmpty && !execution.calls.iter().any(lasts)
@@ -224,13 +224,13 @@ impl Recorder {
         {
             self.answers = Answers::FoundAndSwapped;
         }
-        // One struct has one field `Ok`.
+        // A struct can have only one field `Ok`.
         if self.answers == Answers::CommaOk && self.outcomes == Outcomes::SuccessAndError {
             self.outcomes = Outcomes::Error;
         }
     }
 
-    /// What the coarsest number of a call may have lost, in nanoseconds.
+    /// Returns the precision of the coarsest number of a call, in nanoseconds.
     pub fn coarsest_tick(&self) -> u64 {
         let has_durations = matches!(self.shape, Shape::StartAndDuration | Shape::EndAndDuration);
         let of_durations = if has_durations {
@@ -248,12 +248,13 @@ impl Recorder {
         }
     }
 
-    /// The text of each file.
+    /// Returns the text of each file.
     pub fn write(&self, execution: &Execution) -> Vec<String> {
         let mut lines = Vec::from_iter(execution.calls.iter().flat_map(|it| self.lines_of(it)));
         lines.sort_by_key(|it| it.written_at);
 
-        // Nobody rotates a log twice within one tick, and nothing would tell the order of its parts.
+        // No real log is rotated twice within one tick, and nothing would show the order of its
+        // parts.
         let tick_of = |line: &Line| self.clock.time_at(line.written_at, self.language);
         let is_too_quick = |parts: usize| {
             let mut files = lines.windows((lines.len() / parts).max(1));
@@ -340,7 +341,7 @@ impl Recorder {
         (name, print.apply(call.end - call.start, self.language))
     }
 
-    /// What was asked and, if it `is_over`, what came of it.
+    /// Returns the fields of a call's request and, if it `is_over`, of its result.
     fn body(&self, call: &Call, is_over: bool) -> Fields {
         let mut input = self.input(call);
         let mut output = self.output(Some(call).filter(|it| is_over && it.outcome == Kind::Ok));
@@ -392,7 +393,7 @@ impl Recorder {
         fields
     }
 
-    /// The answer of a call that has succeeded, or the unset fields of any other.
+    /// Returns the response of a call that has succeeded, or the unset fields of any other call.
     fn output(&self, call: Option<&Call>) -> Fields {
         let (mut value, mut found, mut swapped) = (None, None, None);
         match call.map(|it| it.action) {
@@ -516,7 +517,7 @@ impl Recorder {
         if self.has_text_values { "\"\"" } else { "0" }.to_owned()
     }
 
-    /// `start_ms` as the language spells it.
+    /// Spells a name such as `start_ms` as the language does.
     fn name(&self, name: &str) -> String {
         let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
         let words = name.split('_');
