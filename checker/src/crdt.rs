@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_added_is_there_in_the_end() {
+    fn added_elements_must_be_in_final_reads() {
         let set = |text: &str| judged(CrdtKind::Set, text);
         let added = "0 add 1 ok null; 1 add 2 info null; 2 read null ok []; 3 add 3 fail null";
         for (text, expected) in [

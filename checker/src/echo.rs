@@ -50,7 +50,7 @@ mod tests {
     use crate::total_queue::tests::{read, said};
 
     #[test]
-    fn what_comes_back_is_what_was_sent() {
+    fn an_echo_must_return_its_argument() {
         let judged = |text: &str| said(&check(&read(text)).unwrap().verdict);
         assert_eq!(judged("echo 1 ok 1\necho 2 info null\n"), "valid");
         let other = judged("echo 1 ok 2");

@@ -401,7 +401,7 @@ mod tests {
     type Turn = (usize, u8, usize);
 
     /// A simulated history, which is checked after each event both incrementally and as a whole.
-    struct Told<S: Specification> {
+    struct SimulatedHistory<S: Specification> {
         specification: S,
         checker: Incremental<S>,
         operations: Vec<TimedCallOf<S>>,
@@ -411,9 +411,9 @@ mod tests {
         verdicts: [u32; 2],
     }
 
-    impl<S: Specification> Told<S> {
+    impl<S: Specification> SimulatedHistory<S> {
         fn new(specification: S) -> Self {
-            Told {
+            SimulatedHistory {
                 checker: Incremental::new(specification.clone()),
                 specification,
                 operations: Vec::new(),
@@ -530,7 +530,7 @@ mod tests {
         let mut verdicts = [0; 2];
         for _ in 0..4000 {
             let turns = turns.new_tree(&mut runner).expect("turns").current();
-            let mut told = Told::new(specification.clone());
+            let mut told = SimulatedHistory::new(specification.clone());
             told.play(&turns, calls);
             verdicts = [0, 1].map(|verdict| verdicts[verdict] + told.verdicts[verdict]);
         }
@@ -588,7 +588,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_answered_otherwise_than_where_it_stood_is_placed_anew() {
+    fn an_operation_moves_if_its_response_contradicts_its_position() {
         let cas = RegisterCall::Cas { from: 0, to: 1 };
         let (read, one) = (RegisterCall::Read, RegisterReturn::Value(1));
         let begun = || {
@@ -610,7 +610,7 @@ mod tests {
     }
 
     #[test]
-    fn what_failed_and_is_tried_again_has_been_open_all_the_time() {
+    fn a_retried_operation_is_open_since_its_first_invocation() {
         let mut checker = Incremental::new(Register { initial: 0 });
         checker.invoke(0, RegisterCall::Write(1));
         assert!(checker.fail(0));

@@ -188,7 +188,7 @@ fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
     // before the workers stopped.
     let waiting = jobs.iter().rev().take_while(|job| is_missing(job)).count();
     if probes.first().is_some_and(is_missing) {
-        return accuse(
+        return report_overdue(
             "stalled-workers",
             &accepted[jobs.len() - waiting..=jobs.len()],
             "but neither it nor any later job ran",
@@ -205,7 +205,8 @@ fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
     } else {
         ["and never ran", "but ran only after the deadline"]
     };
-    accuse("lost-job", &lost, of_lost).or_else(|| accuse("stalled-job", &late, of_late))
+    report_overdue("lost-job", &lost, of_lost)
+        .or_else(|| report_overdue("stalled-job", &late, of_late))
 }
 
 fn find_repeat<'a>(repeated: &[Job<'a>]) -> Option<Breach<'a>> {
@@ -225,7 +226,7 @@ fn find_repeat<'a>(repeated: &[Job<'a>]) -> Option<Breach<'a>> {
 
 /// Builds a violation for these overdue jobs, with the first as the example. Returns `None` if
 /// there are none.
-fn accuse<'a>(property: &'static str, jobs: &[Job<'a>], fate: &str) -> Option<Breach<'a>> {
+fn report_overdue<'a>(property: &'static str, jobs: &[Job<'a>], fate: &str) -> Option<Breach<'a>> {
     let (job, others) = jobs.split_first()?;
     let why = format!(
         "job {} was accepted, {fate}{}",

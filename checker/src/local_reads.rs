@@ -464,9 +464,9 @@ mod tests {
     use super::*;
 
     /// An operation of a sequential history: its process, name, argument and outcome.
-    type Told = (u64, &'static str, i64, Outcome);
+    type OpSpec = (u64, &'static str, i64, Outcome);
 
-    fn history(latest: &[Told]) -> History {
+    fn history(latest: &[OpSpec]) -> History {
         let mut events = Vec::new();
         for (process, f, argument, outcome) in latest {
             let argument = match *f {
@@ -496,18 +496,18 @@ mod tests {
         Outcome::Ok(Value::List(vec![value, Value::Int(position)]))
     }
 
-    fn broken(latest: &[Told]) -> Option<&'static str> {
+    fn broken(latest: &[OpSpec]) -> Option<&'static str> {
         match check(&history(latest)).expect("a history").verdict {
             Verdict::Invalid(witness) => Some(witness.property),
             _ => None,
         }
     }
 
-    fn set(process: u64, value: i64, position: i64) -> Told {
+    fn set(process: u64, value: i64, position: i64) -> OpSpec {
         (process, SET, value, at(Some(value), position))
     }
 
-    fn get(process: u64, value: Option<i64>, position: i64) -> Told {
+    fn get(process: u64, value: Option<i64>, position: i64) -> OpSpec {
         (process, GET, 0, at(value, position))
     }
 
@@ -528,7 +528,7 @@ mod tests {
     #[test]
     fn each_property_can_be_broken() {
         let written = [set(1, 7, 1), set(1, 8, 3)];
-        let then = |latest: Told| broken(&[written.clone().to_vec(), vec![latest]].concat());
+        let then = |latest: OpSpec| broken(&[written.clone().to_vec(), vec![latest]].concat());
         for wrong in [
             get(2, Some(7), 3),
             get(2, Some(8), 2),
@@ -546,7 +546,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_write_stands_where_all_reads_let_it() {
+    fn an_open_write_takes_any_position_that_all_reads_allow() {
         let open = (9, SET, 5, Outcome::Info);
         let fine = [
             open.clone(),
@@ -568,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_judged_is_refused() {
+    fn malformed_histories_are_refused() {
         let twice = [set(1, 7, 1), set(1, 7, 2)];
         assert!(check(&history(&twice)).is_err());
         let bare = [(1, GET, 0, Outcome::Ok(Value::Int(7)))];
@@ -577,7 +577,7 @@ mod tests {
 
     /// Returns whether the open writes can be positioned so that every read is correct, by trying
     /// all positions.
-    fn reads_fit(latest: &[Told]) -> bool {
+    fn reads_fit(latest: &[OpSpec]) -> bool {
         let open: Vec<usize> = (0..latest.len())
             .filter(|place| latest[*place].1 == SET && latest[*place].3 == Outcome::Info)
             .collect();
@@ -601,7 +601,7 @@ mod tests {
     /// effect.
     const PLACES: i64 = (POSITIONS + 1) * SPREAD;
 
-    fn fits(latest: &[Told], open: &[usize], chosen: &[i64]) -> bool {
+    fn fits(latest: &[OpSpec], open: &[usize], chosen: &[i64]) -> bool {
         let mut stands: Vec<(i64, i64)> = Vec::new();
         for (place, (_, f, value, outcome)) in latest.iter().enumerate() {
             match outcome {
@@ -662,7 +662,7 @@ mod tests {
         fn verdicts_on_reads_agree_with_brute_force(
             drawn in prop::collection::vec((any::<bool>(), outcome(), 0..=POSITIONS, 0..6_i64), 1..7)
         ) {
-            let mut latest: Vec<Told> = Vec::new();
+            let mut latest: Vec<OpSpec> = Vec::new();
             let mut position = 0;
             let mut open = 0;
             for (place, (writes, outcome, drawn, value)) in drawn.into_iter().enumerate() {

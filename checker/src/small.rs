@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_linearizable() {
+    fn an_empty_history_is_linearizable() {
         assert!(linearizable(&[]));
     }
 

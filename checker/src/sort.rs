@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_ones_stay_as_they_stand() {
+    fn the_sorts_are_stable() {
         let mixed = vec![(3, 'a'), (1, 'b'), (3, 'c'), (0, 'd'), (1, 'e'), (2, 'f')];
         let mut expected = mixed.clone();
         expected.sort_by_key(|&(number, _)| number);

@@ -136,7 +136,7 @@ proptest! {
     }
 
     #[test]
-    fn so_is_any_file_that_was_changed(
+    fn a_mutated_file_is_a_history_or_wrong_somewhere(
         format in any_format(),
         changes in prop::collection::vec(any_change(), 0..8),
     ) {
@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn so_is_a_file_of_another_format(of in any_format(), as_if in any_format()) {
+    fn a_file_of_another_format_is_a_history_or_wrong_somewhere(of in any_format(), as_if in any_format()) {
         read(as_if, sample(of))?;
     }
 }

@@ -177,7 +177,7 @@ impl ObservedJudge {
         let mut own = system.properties();
         own.retain(|it| !it.is_optional && !matches!(it.check, CheckKind::History(_)));
         let mut properties = Vec::from_iter(own.into_iter().map(|it| observed(spec, it)));
-        if names_leftovers(spec, Arc::clone(&system), bounds) {
+        if has_own_left_behind(spec, Arc::clone(&system), bounds) {
             properties.push(ObservedProperty {
                 name: LEFT_BEHIND,
                 set_aside: None,
@@ -355,7 +355,7 @@ fn observed(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
 
 /// Returns whether the system has a [`ModelSystem::left_behind`] of its own: the default reads
 /// nothing.
-fn names_leftovers(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &Bounds) -> bool {
+fn has_own_left_behind(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &Bounds) -> bool {
     let settings = Settings {
         bounds: *bounds,
         granularity: Granularity::Staged,

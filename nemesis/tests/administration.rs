@@ -16,7 +16,7 @@ use tribunal_nemesis::{
     Node, NodeStatus, Outcome, Processes,
 };
 
-use crate::fake_links::Painted;
+use crate::fake_links::InertNetwork;
 
 const NODES: usize = 3;
 
@@ -145,7 +145,7 @@ impl Cluster for FakeCluster {
         self
     }
     fn network(&self) -> &dyn Network {
-        &Painted
+        &InertNetwork
     }
 }
 
@@ -273,7 +273,7 @@ async fn nobody_is_removed_whom_the_others_cannot_do_without() {
 }
 
 #[tokio::test]
-async fn who_finds_no_leader_waits_for_one_while_there_is_time() {
+async fn a_request_waits_for_a_leader_while_there_is_time() {
     for fault in [
         r#""fault":"membership","targets":["n3"]"#,
         r#""fault":"transfer","targets":["n3"]"#,
@@ -355,7 +355,7 @@ async fn a_compaction_counts_by_where_the_log_begins_afterwards() {
 }
 
 #[tokio::test]
-async fn one_that_is_not_back_is_left_unhealed() {
+async fn a_member_that_does_not_return_is_left_unhealed() {
     let cluster = FakeCluster::new(false);
     let change = |standings: &mut BTreeMap<Node, NodeStatus>| {
         let leader = standings.get_mut(&1).expect("it leads");

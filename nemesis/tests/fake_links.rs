@@ -6,9 +6,9 @@ use tribunal_nemesis::links::{Counters, DrainResult, Link, LinkError, Probe};
 use tribunal_nemesis::{BoxFuture, Cut, Network};
 
 /// A network that accepts every cut and does nothing.
-pub struct Painted;
+pub struct InertNetwork;
 
-impl Network for Painted {
+impl Network for InertNetwork {
     fn cut(&self, _: Link, _: Cut) -> Result<(), LinkError> {
         Ok(())
     }

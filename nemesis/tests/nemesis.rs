@@ -28,7 +28,7 @@ use tribunal_nemesis::{
     Leader, Nemesis, Network, Node, Notice, Outcome, OwnFault, Processes, Transactions,
 };
 
-use crate::fake_links::Painted;
+use crate::fake_links::InertNetwork;
 
 const NODES: usize = 3;
 /// The limit for something that must happen. Only a failing test waits this long.
@@ -298,7 +298,7 @@ async fn run_with(script: &str, painted: bool) -> Run {
         chatting(&mut listeners, links.address(link.from, link.to).unwrap());
     }
     let network: Box<dyn Network> = if painted {
-        Box::new(Painted)
+        Box::new(InertNetwork)
     } else {
         Box::new(BusyLinks(links))
     };
@@ -511,7 +511,7 @@ async fn a_terminated_node_ends_as_it_likes() {
 }
 
 /// Keeps a fault in place until it has taken effect and `done` has completed.
-async fn struck(run: &Run, fault: &str, done: impl AsyncFnOnce()) -> FaultReport {
+async fn hold_fault_during(run: &Run, fault: &str, done: impl AsyncFnOnce()) -> FaultReport {
     let fault = fault.replacen('{', r#"{"at":"0s","for":"1h","#, 1);
     let running = run.start(&fault, Duration::from_secs(7200));
     run.wait_for_report(0, |report| report.effective).await;
@@ -541,7 +541,7 @@ async fn a_clock_is_moved_for_its_node_alone_and_right_again() {
     let says = "while :; do date +%s >> time-$0; sleep 0.01; done";
     let mut run = run_with(says, false).await;
     let fault = r#"{"fault":"clock","clock":"jump -18000s","targets":["n2"]}"#;
-    let report = struck(&run, fault, async || {
+    let report = hold_fault_during(&run, fault, async || {
         assert_eq!(hours_from_now(&run, 2).await, -5);
         assert_eq!(hours_from_now(&run, 1).await, 0);
     });
@@ -602,7 +602,10 @@ async fn a_power_loss_takes_what_was_not_synced_and_nothing_else() {
 #[cfg(target_os = "linux")]
 async fn loses_what_was_not_synced(fault: &str, said: &str) {
     let run = run_with(SYNCS, false).await;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
+    let says = hold_fault_during(&run, fault, async || {})
+        .await
+        .evidence
+        .says;
     let said = format!("n2 was about to begin {said}; n2: log lost ");
     assert!(says.contains(&said), "{says}");
     let lines = |name: &str| {
@@ -672,7 +675,7 @@ async fn a_node_that_is_paused_at_a_sync_does_nothing_after_it() {
     };
     run.nemesis = Nemesis::new(run.cluster.clone(), Instant::now(), sink);
     let pause = r#"{"after":{"sync":9},"fault":"pause","targets":["n2"]}"#;
-    struck(&run, pause, async || {
+    hold_fault_during(&run, pause, async || {
         assert_eq!(synced(), *before.lock().unwrap());
     })
     .await;
@@ -685,7 +688,7 @@ async fn syncs_fail_or_take_long_for_a_while() {
     let fault = r#"{"fault":"slow-disk","strength":"700ms","targets":["n2"]}"#;
     let synced = run.cluster.folder.path().join("synced-n2");
     let synced = || std::fs::read_to_string(&synced).map_or(0, |text| text.lines().count());
-    let report = struck(&run, fault, async || {
+    let report = hold_fault_during(&run, fault, async || {
         let (began, before) = (Instant::now(), synced());
         // The first of two syncs may have done most of its waiting already.
         wait_until(|| synced() >= before + 2).await;
@@ -695,7 +698,7 @@ async fn syncs_fail_or_take_long_for_a_while() {
     assert!(says.contains(" of n2 delayed"), "{says}");
     let run = run_with(SYNCS, false).await;
     let fault = r#"{"fault":"disk-error","error":"enospc","targets":["n2"]}"#;
-    let report = struck(&run, fault, async || run.wait_for_exit(2).await);
+    let report = hold_fault_during(&run, fault, async || run.wait_for_exit(2).await);
     let says = report.await.evidence.says;
     assert!(
         says.contains("1 sync of n2 failed; n2 exited with code 7"),
@@ -726,7 +729,10 @@ async fn a_power_loss_spares_a_file_that_was_written_with_o_sync_under_another_n
     wait_until(|| !read_in(&run, "disk-n2/log").is_empty()).await;
 
     let fault = r#"{"fault":"power-loss","sync":3,"file":"log","targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
+    let says = hold_fault_during(&run, fault, async || {})
+        .await
+        .evidence
+        .says;
 
     assert!(says.contains("n2: log lost "), "{says}");
     let synced = read_in(&run, "disk-n2/log").lines().count();
@@ -765,7 +771,10 @@ async fn a_file_with_o_sync_loses_what_a_plain_descriptor_wrote() {
     .await;
 
     let fault = r#"{"fault":"power-loss","sync":3,"targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
+    let says = hold_fault_during(&run, fault, async || {})
+        .await
+        .evidence
+        .says;
     assert!(says.contains("n2: log lost "), "{says}");
 }
 
@@ -783,7 +792,10 @@ async fn a_mapped_file_loses_its_writes_or_is_reported_as_untested() {
     wait_until(|| !read_in(&run, "idle-n2").is_empty()).await;
 
     let fault = r#"{"fault":"power-loss","sync":0,"targets":["n2"]}"#;
-    let reason = struck(&run, fault, async || {}).await.reason.unwrap();
+    let reason = hold_fault_during(&run, fault, async || {})
+        .await
+        .reason
+        .unwrap();
     assert!(
         reason.contains("only partly tested: large has more"),
         "{reason}"
@@ -804,7 +816,7 @@ async fn a_sync_of_another_file_or_file_system_saves_nothing() {
     .await;
 
     let fault = r#"{"fault":"power-loss","sync":20,"file":"other","targets":["n2"]}"#;
-    let report = struck(&run, fault, async || {}).await;
+    let report = hold_fault_during(&run, fault, async || {}).await;
 
     let lost = report.evidence.says.split("log lost ").nth(1);
     let lost = lost.and_then(|text| text.split(' ').next()?.parse::<u64>().ok());
@@ -861,7 +873,10 @@ async fn reads_fail_only_in_the_data_folder() {
     let fault = r#"{"fault":"disk-error","call":"read","error":"eio-once","targets":["n2"]}"#;
     let has_failed =
         async || wait_until(|| read_in(&run, "errors-n2").contains("disk-n2/log")).await;
-    let says = struck(&run, fault, has_failed).await.evidence.says;
+    let says = hold_fault_during(&run, fault, has_failed)
+        .await
+        .evidence
+        .says;
 
     assert_eq!(says, "1 read of n2 failed");
 }
@@ -931,7 +946,10 @@ const CRASH_ALL: &str =
 #[tokio::test]
 async fn a_crash_at_a_place_is_effective_by_its_own_exit_code_and_takes_the_others_with_it() {
     let mut run = run_with(&CRASHES.replace("CODE", "86"), false).await;
-    let says = struck(&run, CRASH_ALL, async || {}).await.evidence.says;
+    let says = hold_fault_during(&run, CRASH_ALL, async || {})
+        .await
+        .evidence
+        .says;
     for part in [
         "n1, n2, n3 asked to crash after send 2",
         "n1 exited with code 86",
@@ -953,7 +971,7 @@ async fn the_others_go_after_the_lag_that_was_asked_for() {
     let run = run_with(&CRASHES.replace("CODE", "86"), false).await;
     let place = r#""ordinal":2,"lag":"100ms""#;
     let fault = CRASH_ALL.replace(r#""ordinal":2"#, place);
-    let report = struck(&run, &fault, async || {}).await;
+    let report = hold_fault_during(&run, &fault, async || {}).await;
     let times = report.times;
     let waited = times.effective_ns.unwrap() - times.began_ns;
     assert!(waited >= 100_000_000, "{waited} ns");
@@ -977,7 +995,7 @@ async fn a_crash_that_nobody_comes_to_has_no_effect_and_is_forgotten() {
 }
 
 #[tokio::test]
-async fn who_cannot_be_told_to_forget_a_crash_is_killed() {
+async fn a_node_that_misses_the_withdrawal_of_a_crash_is_killed() {
     let run = run().await;
     *run.cluster.deaf.lock().unwrap() = Some(2);
     let reports = run.reports(&crash_at(r#"["n1","n2"]"#)).await;
@@ -1035,7 +1053,7 @@ async fn a_node_in_a_storm_is_killed_more_than_once_and_comes_back() {
         }
         pids.len() >= 2
     };
-    let report = struck(&run, storm, async || wait_until(has_two_processes).await).await;
+    let report = hold_fault_during(&run, storm, async || wait_until(has_two_processes).await).await;
     let Value::Int(kills) = report.evidence.facts["kills"] else {
         panic!("{report:?}");
     };
@@ -1055,7 +1073,10 @@ async fn a_node_with_few_files_opens_none_until_it_may_again() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     let fault = r#"{"fault":"few-files","targets":["n2"]}"#;
-    let says = struck(&run, fault, async || {}).await.evidence.says;
+    let says = hold_fault_during(&run, fault, async || {})
+        .await
+        .evidence
+        .says;
     let part = " open files and can open no more; n2 accepted no new connection: no file is left";
     assert!(says.contains(part), "{says}");
     assert_eq!(run.cluster.ready(2).await, Ok(()));
@@ -1209,7 +1230,7 @@ async fn a_fault_waits_for_its_event_and_is_skipped_if_that_never_comes() {
     // Nothing is served until another fault is there.
     assert_eq!(run.notice().await.fault, 2);
     run.cluster.served.store(3, Ordering::Relaxed);
-    run.cluster.transactions.lock().unwrap().1 = said([(0, 0), (0, 1), (0, 0)]);
+    run.cluster.transactions.lock().unwrap().1 = reported_transactions([(0, 0), (0, 1), (0, 0)]);
     over.await.unwrap();
     let reports = run.nemesis.reports();
     assert!(
@@ -1228,7 +1249,7 @@ async fn a_fault_waits_for_its_event_and_is_skipped_if_that_never_comes() {
 
 /// Returns the transactions that three nodes report. Each pair has the number that a node
 /// coordinates and has not decided, and the number about which it is in doubt.
-fn said(of_nodes: [(u64, u64); NODES]) -> BTreeMap<Node, Transactions> {
+fn reported_transactions(of_nodes: [(u64, u64); NODES]) -> BTreeMap<Node, Transactions> {
     let of_nodes = of_nodes.map(|(undecided, in_doubt)| Transactions {
         undecided,
         in_doubt: (0..in_doubt).map(|name| (name.to_string(), 1)).collect(),
@@ -1239,7 +1260,7 @@ fn said(of_nodes: [(u64, u64); NODES]) -> BTreeMap<Node, Transactions> {
 #[tokio::test]
 async fn a_coordinator_and_a_prepared_node_are_those_with_most_transactions() {
     let run = run().await;
-    run.cluster.transactions.lock().unwrap().1 = said([(1, 5), (4, 0), (2, 9)]);
+    run.cluster.transactions.lock().unwrap().1 = reported_transactions([(1, 5), (4, 0), (2, 9)]);
     let reports = run
         .reports(
             r#"{"at":"0s","for":"100ms","fault":"kill","targets":"coordinator"},
@@ -1256,7 +1277,8 @@ async fn a_coordinator_and_a_prepared_node_are_those_with_most_transactions() {
 async fn a_role_that_nobody_has_yet_is_waited_for() {
     let run = run().await;
     let soon = Instant::now() + Duration::from_millis(100);
-    *run.cluster.transactions.lock().unwrap() = (Some(soon), said([(0, 0), (0, 0), (1, 0)]));
+    *run.cluster.transactions.lock().unwrap() =
+        (Some(soon), reported_transactions([(0, 0), (0, 0), (1, 0)]));
     let reports = run
         .reports(r#"{"at":"0s","for":"1.2s","fault":"kill","targets":"coordinator"}"#)
         .await;
@@ -1268,7 +1290,8 @@ async fn a_role_that_nobody_has_yet_is_waited_for() {
 async fn a_role_that_somebody_has_too_late_is_waited_for_while_there_is_time() {
     let run = run().await;
     let late = Instant::now() + Duration::from_millis(300);
-    *run.cluster.transactions.lock().unwrap() = (Some(late), said([(0, 0), (0, 0), (1, 0)]));
+    *run.cluster.transactions.lock().unwrap() =
+        (Some(late), reported_transactions([(0, 0), (0, 0), (1, 0)]));
     let faults = schedule(r#"{"at":"0s","for":"200ms","fault":"kill","targets":"coordinator"}"#);
     let end = Duration::from_secs(60);
     run.nemesis
@@ -1285,7 +1308,7 @@ async fn a_role_that_somebody_has_too_late_is_waited_for_while_there_is_time() {
 #[tokio::test]
 async fn a_role_that_nobody_has_is_a_reason_to_skip() {
     let run = run().await;
-    run.cluster.transactions.lock().unwrap().1 = said([(0, 0); NODES]);
+    run.cluster.transactions.lock().unwrap().1 = reported_transactions([(0, 0); NODES]);
     let reports = run
         .reports(
             r#"{"at":"0s","for":"100ms","fault":"kill","targets":"coordinator"},
@@ -1477,7 +1500,7 @@ mod sweeps {
         let starve = r#"{"fault":"starve","strength":"10%","targets":["n1"]}"#;
         let mut used = [Duration::ZERO; 2];
         // On a busy host, it takes longer until there is enough processor time to compare.
-        let report = struck(&run, starve, async || {
+        let report = hold_fault_during(&run, starve, async || {
             let before = [1, 2].map(|node| processes.cpu_time(node).unwrap());
             wait_until(|| {
                 used = [1, 2]
@@ -1506,7 +1529,7 @@ mod sweeps {
         // The node has to write before its disk is full.
         wait_until(|| length("disk-n2/log") > 0 && length("synced-n2") > 0).await;
         let fault = r#"{"fault":"full-disk","targets":["n2"]}"#;
-        let says = struck(&run, fault, async || {
+        let says = hold_fault_during(&run, fault, async || {
             let before = ["disk-n2/log", "synced-n2"].map(length);
             wait_until(|| length("synced-n2") > before[1]).await;
             assert_eq!(length("disk-n2/log"), before[0]);
@@ -1515,11 +1538,17 @@ mod sweeps {
         assert!(says.contains(" of n2 failed"), "{says}");
         let run = run_with(SYNCS, false).await;
         let fault = r#"{"fault":"disk-error","error":"eio-once","call":"write","targets":["n2"]}"#;
-        let says = struck(&run, fault, async || {}).await.evidence.says;
+        let says = hold_fault_during(&run, fault, async || {})
+            .await
+            .evidence
+            .says;
         assert!(says.contains("1 write of n2 failed"), "{says}");
         let run = run_with(SYNCS, false).await;
         let fault = r#"{"after":{"write":5},"fault":"power-loss","targets":["n2"]}"#;
-        let says = struck(&run, fault, async || {}).await.evidence.says;
+        let says = hold_fault_during(&run, fault, async || {})
+            .await
+            .evidence
+            .says;
         assert!(
             says.contains("n2 was about to write; n2: log lost "),
             "{says}"

@@ -211,7 +211,7 @@ async fn a_node_is_paused_even_while_it_starts_others() {
 /// A process that starts during the fault inherits the limit of its parent.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn who_is_started_while_files_are_few_may_open_as_many_as_the_others_afterwards() {
+async fn a_process_started_under_a_file_limit_gets_the_old_limit_at_the_heal() {
     let fixture = fixture();
     let spin = "while :; do :; done";
     let script = format!("echo up; until [ -e go ]; do :; done; ({spin}) & echo $! late; {spin}");
@@ -345,7 +345,7 @@ async fn a_node_that_fails_while_it_is_stopped_is_announced() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_done_is_said() {
+async fn impossible_actions_return_errors() {
     let fixture = fixture();
     let supervisor = &fixture.supervisor;
     assert_eq!(
@@ -404,7 +404,7 @@ async fn what_a_node_leaves_behind_goes_with_it() {
 /// PostgreSQL's processes leave their group, and so do those of a daemon.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn who_leaves_the_group_is_of_the_node_all_the_same() {
+async fn a_process_that_leaves_the_group_still_belongs_to_the_node() {
     for is_killed in [true, false] {
         let mut fixture = fixture();
         let witness = witness(fixture.folder.path());

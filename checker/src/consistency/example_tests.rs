@@ -285,7 +285,7 @@ fn values_mean_what_the_header_and_the_options_say() {
 }
 
 #[test]
-fn who_gives_up_says_so() {
+fn a_check_that_gives_up_reports_its_limit() {
     let lines: Vec<String> = (1..400).map(|value| format!("0 w x {value}")).collect();
     let mut lines: Vec<&str> = lines.iter().map(String::as_str).collect();
     lines.extend(["1 r x 1", "1 w y 1", "1 r y 1"]);

@@ -446,7 +446,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_time_left_tries_nothing() {
+    fn no_search_runs_once_the_time_is_up() {
         let limits = Limits {
             time: Some(Duration::ZERO),
             ..Limits::default()
@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn what_says_nothing_is_no_bound() {
+    fn trivial_bounds_are_not_reported() {
         let bounds = |at_least, at_most| Staleness {
             at_least: Some(at_least),
             at_most,

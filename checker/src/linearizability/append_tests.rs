@@ -194,7 +194,7 @@ fn any_history(random: &mut Random) -> History {
 /// The cas can fail only if the append follows the write that no client reads, so the search must
 /// place that write.
 #[test]
-fn a_write_of_use_to_what_is_appended_and_avoided_later_is_placed() {
+fn an_unread_write_is_placed_if_a_failed_cas_needs_it() {
     let text = |value: &str| Value::from(value);
     let list = |values: &[i64]| Value::List(values.iter().map(|&it| it.into()).collect());
     let texts = [text("a"), text("z"), text("b"), text("ab"), text("q")];

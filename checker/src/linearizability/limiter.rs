@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_not_go_on_does_not() {
+    fn an_engine_stops_when_the_limiter_refuses() {
         run(|engine, run| {
             let mut asked = 0;
             let progress = run(&mut |_| {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn who_holds_too_much_ends_before_it_is_much_more() {
+    fn an_engine_stops_close_to_the_memory_limit() {
         let most = 8 << 20;
         run(|engine, run| {
             let mut held = 0;

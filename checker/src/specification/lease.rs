@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_term_is_worth_nothing() {
+    fn calls_with_an_old_term_fail() {
         let taken_over = "
             0 acquire null -> 1
             0 renew 1 -> true
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_run_out_stays_so() {
+    fn an_expired_lease_stays_expired() {
         let expired = "0 acquire null -> 1\n0 renew 1 -> false\n0 guarded 1 -> ";
         assert!(is_valid::<Lease>("null", &format!("{expired}false")));
         assert!(!is_valid::<Lease>("null", &format!("{expired}true")));

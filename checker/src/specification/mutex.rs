@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_found_the_lock_so() {
+    fn a_refusal_reveals_the_state_of_the_lock() {
         let refused = "0 acquire null -> null\n1 invoke acquire null\n1 fail acquire null";
         assert!(is_valid::<Mutex>("null", refused));
         let free = "1 invoke acquire null\n1 fail acquire null";

@@ -113,14 +113,15 @@ impl<'a> Analysis<'a> {
     /// Returns the versions, or `None` if they may already violate `level`.
     pub(super) fn versions_for(&self, level: Level) -> Option<&VersionIndex<'a>> {
         let versions = &self.versions;
-        if !self.is_free(level) || versions.is_broken || self.may_have_cycle(level) {
+        if !self.has_no_forbidden_finding(level) || versions.is_broken || self.may_have_cycle(level)
+        {
             return None;
         }
         Some(versions)
     }
 
     /// Returns true if the history has no anomaly that `level` forbids, apart from cycles.
-    fn is_free(&self, level: Level) -> bool {
+    fn has_no_forbidden_finding(&self, level: Level) -> bool {
         let findings = &self.versions.findings;
         findings.forbidden_at(level.guarantee).is_none()
     }
@@ -170,7 +171,7 @@ impl<'a> Analysis<'a> {
 
     /// Returns whether `level` holds, without a witness; `None` if that is undecided.
     fn holds(&self, level: Level, budget: &Budget<'_>) -> Option<bool> {
-        if !self.is_free(level) {
+        if !self.has_no_forbidden_finding(level) {
             return Some(false);
         }
         match self.check_cycles(level, Some(budget), false) {
@@ -287,7 +288,7 @@ impl<'a> Analysis<'a> {
             UpdateSerializable => (level, at(Serializable)),
             _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
         };
-        if self.is_free(guessed) && self.holds_in_time_order(guessed) {
+        if self.has_no_forbidden_finding(guessed) && self.holds_in_time_order(guessed) {
             return LevelResult::Holds;
         }
 
@@ -307,7 +308,7 @@ impl<'a> Analysis<'a> {
         }
 
         // The stronger level may be violated already. That says nothing about this level.
-        let is_refuted = || !self.is_free(decided) || self.may_have_cycle(decided);
+        let is_refuted = || !self.has_no_forbidden_finding(decided) || self.may_have_cycle(decided);
         if decided != level && is_refuted() {
             return LevelResult::Open(None);
         }

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whatever_a_name_holds_is_text() {
+    fn special_characters_in_a_name_are_escaped() {
         assert_eq!(
             escape("a<b & \"c\"\u{1b}[0m"),
             "a&lt;b &amp; &quot;c&quot;[0m"

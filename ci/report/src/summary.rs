@@ -559,7 +559,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_did_not_end_well_is_told_first_with_its_reason_and_its_replay() {
+    fn failures_come_first_with_their_reasons_and_replay_commands() {
         let row = |seed: u64| ResultRow {
             seed: Some(seed),
             why: "<b>a stale read</b>".to_owned(),

@@ -16,7 +16,7 @@ use tribunal_adapter::process_group::new_process_group;
 use tribunal_report::saved::SavedReport;
 use tribunal_terminal::exit::first_lines;
 
-use self::system::{ask_to_end, end_with_parent, named_alike};
+use self::system::{ask_to_end, end_with_parent, inherit_program_name};
 
 /// The result of a child process.
 #[derive(Clone, Debug)]
@@ -73,7 +73,7 @@ pub async fn run(
     // This process passes on Ctrl-C, so the terminal must not send it too.
     new_process_group(command.as_std_mut());
     end_with_parent(command.as_std_mut());
-    named_alike(command.as_std_mut());
+    inherit_program_name(command.as_std_mut());
     let child = command.spawn().context("start this program")?;
     let mut is_late = false;
     let stop = async {

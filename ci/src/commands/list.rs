@@ -241,7 +241,7 @@ fn bug_item(model: &dyn System, bug: &Bug) -> ListItem {
     let system = model.name();
     let source = joined(bug.source.split_whitespace(), " ");
     let links: Vec<String> = source.split(' ').filter_map(issue_address).collect();
-    let processes = command_on_processes(model, bug);
+    let processes = command_for_real_processes(model, bug);
     let more = json!({
         "system": system,
         "property": bug.property,
@@ -267,7 +267,7 @@ fn bug_item(model: &dyn System, bug: &Bug) -> ListItem {
 }
 
 /// Returns the command that exposes a seeded bug on real processes, if any does.
-fn command_on_processes(model: &dyn System, bug: &Bug) -> Option<&'static str> {
+fn command_for_real_processes(model: &dyn System, bug: &Bug) -> Option<&'static str> {
     if bug.hosts.contains(&"run") {
         return Some("run");
     }

@@ -292,7 +292,11 @@ impl SimulateArgs {
     fn model(&self) -> anyhow::Result<Box<dyn System>> {
         let mut model = tribunal_catalog::model(&self.system)?;
         // Such a setting needs the model's own operations, so use no workload.
-        if let Some((name, _)) = self.set.iter().find(|(name, _)| self.shapes_plan(name)) {
+        if let Some((name, _)) = self
+            .set
+            .iter()
+            .find(|(name, _)| self.chooses_operations(name))
+        {
             if self.workload.is_some() {
                 refuse!("--set {name} and --workload both choose the operations; leave one out");
             }
@@ -322,7 +326,7 @@ impl SimulateArgs {
 
     /// Returns whether a setting chooses among the operations of `check`, which a workload would
     /// replace.
-    fn shapes_plan(&self, setting: &str) -> bool {
+    fn chooses_operations(&self, setting: &str) -> bool {
         matches!(
             (&*self.system, setting),
             (_, "first-change") | ("paxos" | "zab", "cas") | ("two-phase", "kinds" | "skew")

@@ -100,7 +100,7 @@ mod tests {
     use crate::tests::test_params;
 
     #[test]
-    fn who_holds_a_lock_releases_it_and_who_may_be_gone_is_not_waited_for() {
+    fn a_holder_releases_its_lock_and_an_abandoned_lock_is_replaced() {
         let mut lock = LockWorkload::new(test_params(3));
         let got = lock.next(0);
         assert_eq!(got.f, ACQUIRE);

@@ -87,7 +87,7 @@ mod tests {
     use crate::tests::test_params;
 
     #[test]
-    fn who_searches_does_so_before_it_adds() {
+    fn a_writer_searches_before_it_adds() {
         let mut workload = LongFork::predicates(LoadParams {
             txns: TxnParams::new(2, 0),
             ..test_params(3)

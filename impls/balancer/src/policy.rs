@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_stay_where_they_are_but_for_those_of_a_node_that_goes() {
+    fn only_the_keys_of_a_removed_node_move() {
         let nodes: Vec<NodeId> = (1..=5).map(NodeId).collect();
         let mut moved = 0;
         for key in 0..10_000 {

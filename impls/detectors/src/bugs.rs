@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalogues_and_the_rules_are_of_one_mind() {
+    fn the_catalogues_match_the_variants_of_wrong() {
         for bugs in [HEARTBEAT_BUGS, ACCRUAL_BUGS] {
             tribunal_machine::bugs::check_catalogue(bugs, Wrong::named);
         }

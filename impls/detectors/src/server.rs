@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_asks_is_told_names() {
+    fn the_reply_lists_the_names_of_suspects() {
         assert_eq!(Heartbeat::request(SUSPECTS, &Body::new()), Ok(Suspects));
         assert!(Observer::request("read", &Body::new()).is_err());
         let reply = Accrual::reply(SUSPECTS, SuspectSet::from([NodeId(2), NodeId(3)]));

@@ -113,7 +113,7 @@ fn silence_longer_than_the_timeout_is_suspected_and_a_sign_of_life_ends_that() {
 }
 
 #[test]
-fn whoever_asks_is_told_whom_the_node_suspects() {
+fn a_request_returns_the_suspected_nodes() {
     let mut node = heartbeat(Timeouts::fixed(1), None);
     node.beat_until(2);
     let id = RequestId(7);
@@ -220,7 +220,7 @@ fn a_suspicion_is_refuted_in_a_later_epoch_and_in_no_other() {
 }
 
 #[test]
-fn who_has_forgotten_its_epochs_is_told() {
+fn a_node_that_forgot_its_epochs_is_told_the_latest() {
     let mut node = observer(3);
     let alive = |epoch| ObserverMessage::Alive {
         epoch,

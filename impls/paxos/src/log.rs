@@ -119,7 +119,7 @@ mod tests {
     };
 
     #[test]
-    fn a_gap_ends_what_is_known() {
+    fn commands_stop_at_the_first_gap() {
         let mut log = Log::default();
         log.accept(BALLOT, 1, &[Command::Noop, Command::Noop]);
         log.accept(BALLOT, 4, &[Command::Noop]);
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_snapshot_holds_is_not_accepted_again() {
+    fn compacted_slots_are_not_accepted_again() {
         let mut log = Log::default();
         log.accept(BALLOT, 1, &[Command::Noop, Command::Noop, Command::Noop]);
         log.begin_behind(2);

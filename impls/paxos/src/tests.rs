@@ -134,7 +134,7 @@ fn check(config: &Config, durable: &Durable, inputs: Vec<Input<Paxos>>, expected
 }
 
 #[test]
-fn a_promise_is_durable_before_it_is_spoken() {
+fn a_promise_is_durable_before_it_is_sent() {
     check(
         &config(B),
         &durable(ballot(1, A), &[(2, ballot(1, A), write(5))]),
@@ -396,7 +396,7 @@ fn a_leader_that_gives_up_answers_unknown_only_for_what_it_had_proposed() {
 }
 
 #[test]
-fn a_leader_that_is_refused_stands_above_what_it_was_told() {
+fn a_refused_leader_tries_a_ballot_above_the_reported_one() {
     let refused = |round| {
         let promised = ballot(round, C);
         from(C, Message::Refused { promised })

@@ -532,7 +532,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalogue_and_the_rules_are_of_one_mind() {
+    fn the_catalogue_matches_the_seeded_bugs() {
         tribunal_machine::later_bugs::check_catalogue_with(BUGS, Wrong::named, LATER_BUGS);
         tribunal_machine::bugs::check_catalogue(ELECTION_BUGS, Wrong::named);
         assert_eq!(Wrong::named("no-such-bug"), None);

@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_operator_asks_is_read() {
+    fn administrative_requests_are_parsed() {
         assert_eq!(ask(r#"{"type": "compact"}"#), Ok(Request::Compact));
         assert_eq!(
             ask(r#"{"type": "transfer", "to": "n2"}"#),
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn what_an_operator_cannot_mean_is_refused_by_its_field() {
+    fn a_malformed_request_is_refused_and_its_field_is_named() {
         for (text, field) in [
             (r#"{"type": "transfer"}"#, "`to`"),
             (

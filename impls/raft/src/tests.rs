@@ -113,7 +113,7 @@ fn elected() -> Vec<Input<Raft>> {
 }
 
 #[test]
-fn a_vote_is_durable_before_it_is_spoken_and_given_once_a_term() {
+fn a_vote_is_durable_before_it_is_sent_and_given_once_a_term() {
     let ask_b = |from_node, term| {
         from(
             from_node,

@@ -49,11 +49,11 @@ fn projection(cluster: &Cluster<RaftSystem>) -> Projection {
         Stage::Ok(result) => Some((each.before, result.clone())),
         _ => None,
     });
-    (whichever_is_which(&disks), told.collect())
+    (canonical_disks(&disks), told.collect())
 }
 
 /// Returns a canonical form of the disks: the least under all renamings of the nodes.
-fn whichever_is_which(disks: &[Disk]) -> Vec<Disk> {
+fn canonical_disks(disks: &[Disk]) -> Vec<Disk> {
     let exchanged = |names: Vec<usize>| {
         let mut renamed = disks.to_vec();
         for (place, disk) in disks.iter().enumerate() {
@@ -111,7 +111,7 @@ fn nothing_changes(bounds: Bounds, fewer: &[(&'static str, Reductions)]) {
 }
 
 /// Asserts that the correct protocol is valid and the seeded bugs are found, with any reductions.
-fn stays(from: Option<&str>, limits: &[(Limit, u8)], wrong: &[&str]) {
+fn assert_verdicts_unchanged(from: Option<&str>, limits: &[(Limit, u8)], wrong: &[&str]) {
     let raft = named("raft");
     let right = CheckOptions {
         from: from.map(str::to_owned),
@@ -158,17 +158,17 @@ mod long_sweeps {
             (Limit::Reads, 1),
             (Limit::InFlight, 2),
         ];
-        stays(
+        assert_verdicts_unchanged(
             None,
             &votes,
             &["vote-not-persisted", "vote-reply-before-persist"],
         );
-        stays(
+        assert_verdicts_unchanged(
             Some("late-grant"),
             &[(Limit::Elections, 1)],
             &["stale-vote-reply-counted"],
         );
-        stays(
+        assert_verdicts_unchanged(
             None,
             &writes,
             &[
@@ -176,7 +176,7 @@ mod long_sweeps {
                 "leader-counts-itself-before-sync",
             ],
         );
-        stays(None, &reads, &["local-read-at-follower"]);
+        assert_verdicts_unchanged(None, &reads, &["local-read-at-follower"]);
     }
 
     #[test]

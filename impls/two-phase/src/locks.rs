@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exclusive_lock_is_alone_and_shared_ones_are_not() {
+    fn an_exclusive_lock_has_one_holder_and_a_shared_lock_many() {
         let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 5, locks(&[1, 2], &[])), (vec![5], vec![]));
         assert_eq!(ask(&mut table, 6, locks(&[1], &[3])), (vec![6], vec![]));
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_waits_dies_if_an_older_one_comes_into_its_way() {
+    fn a_waiting_transaction_dies_if_an_older_one_blocks_it() {
         let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 9, locks(&[], &[1])), (vec![9], vec![]));
         assert_eq!(ask(&mut table, 5, locks(&[], &[1, 2])), (vec![], vec![]));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn one_gets_all_or_none() {
+    fn a_transaction_gets_all_its_locks_or_none() {
         let mut table = LockTable::default();
         assert_eq!(ask(&mut table, 5, locks(&[], &[1])), (vec![5], vec![]));
         assert_eq!(ask(&mut table, 4, locks(&[], &[1, 2])), (vec![], vec![]));

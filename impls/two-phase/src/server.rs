@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_transaction_is_refused_by_its_field() {
+    fn a_malformed_transaction_is_refused_and_its_field_is_named() {
         for text in [
             r#"{"type": "txn"}"#,
             r#"{"type": "txn", "txn": {}}"#,
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_transaction_found_is_a_conflict() {
+    fn only_aborts_caused_by_data_or_other_transactions_are_conflicts() {
         let code = |why: String| TwoPhase::refusal(why).code;
         assert_eq!(code(Reason::Younger.told()), Code::TXN_CONFLICT);
         assert_eq!(code(Reason::TooLow.told()), Code::TXN_CONFLICT);

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_refuses_what_does_not_go_with_its_key() {
+    fn an_operation_is_refused_if_its_key_holds_another_type() {
         let store = store(&[(1, Value::List(vec![])), (2, Value::Number(i64::MAX))]);
         let write = |key| Operation::Write { key, value: 1 };
         for (operation, reason) in [

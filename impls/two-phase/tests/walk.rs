@@ -9,7 +9,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_machine::{NodeId, Outcome};
-use tribunal_two_phase::{BUGS, Committed, Mode, OpResult as Read, Record, TwoPhase, TxnId, Value};
+use tribunal_two_phase::{
+    BUGS, Committed, Mode, OpResult as Read, Record, TwoPhase, TxnId, Value,
+};
 
 use super::Draw;
 use crate::scripts::cluster::{Cluster, Event};
@@ -44,7 +46,7 @@ impl Asked {
 
 /// The observations of a walk so far.
 #[derive(Default)]
-struct OpResult {
+struct Observations {
     now: usize,
     asked: BTreeMap<u64, Asked>,
     decisions: BTreeMap<TxnId, bool>,
@@ -54,7 +56,7 @@ struct OpResult {
     committed: usize,
 }
 
-impl OpResult {
+impl Observations {
     /// Checks every node, and the events since the last call.
     fn look(&mut self, cluster: &mut Cluster<TwoPhase>) -> Result<(), String> {
         self.now += 1;
@@ -232,7 +234,7 @@ fn is_at_rest(node: &TwoPhase, durable: &<TwoPhase as tribunal_machine::Machine>
 }
 
 /// Generates a request: a transaction of some reads and appends, or a transfer.
-fn request(at: &str, seen: &mut OpResult, draw: &mut Draw) -> String {
+fn request(at: &str, seen: &mut Observations, draw: &mut Draw) -> String {
     let id = seen.asked.len() as u64 + 1;
     let mut asked = Asked {
         reads: Vec::new(),
@@ -258,7 +260,12 @@ fn request(at: &str, seen: &mut OpResult, draw: &mut Draw) -> String {
 }
 
 /// Chooses the next command at random, mostly deliveries and writes to disk.
-fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut OpResult, draw: &mut Draw) -> String {
+fn next(
+    cluster: &Cluster<TwoPhase>,
+    nodes: usize,
+    seen: &mut Observations,
+    draw: &mut Draw,
+) -> String {
     let any = format!("n{}", draw.below(nodes) + 1);
     let at = NodeId::named(&any).expect("a node");
     let lanes = cluster.lanes();
@@ -290,7 +297,7 @@ fn next(cluster: &Cluster<TwoPhase>, nodes: usize, seen: &mut OpResult, draw: &m
 /// Runs the cluster without faults until every transaction has ended.
 fn come_to_rest(
     cluster: &mut Cluster<TwoPhase>,
-    seen: &mut OpResult,
+    seen: &mut Observations,
     commands: &mut Vec<String>,
 ) -> Result<(), String> {
     let mut run = |cluster: &mut Cluster<TwoPhase>, command: String| {
@@ -317,11 +324,11 @@ fn come_to_rest(
 }
 
 /// Runs one walk. Returns its observations or its first error, and the commands that it ran.
-fn walk(seed: u64, start: &str) -> (Result<OpResult, String>, Vec<String>) {
+fn walk(seed: u64, start: &str) -> (Result<Observations, String>, Vec<String>) {
     let mut draw = Draw(seed);
     let mut cluster = Cluster::<TwoPhase>::default();
     let mut commands = vec![start.to_owned()];
-    let mut seen = OpResult::default();
+    let mut seen = Observations::default();
     let nodes = start.split(' ').nth(1).and_then(|count| count.parse().ok());
     let nodes: usize = nodes.expect("cluster COUNT");
     for _ in 0..COMMANDS {

@@ -233,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_catalogue_and_the_rules_are_of_one_mind() {
+    fn the_catalogue_matches_the_seeded_bugs() {
         for bugs in [BUGS, ELECTION_BUGS] {
             tribunal_machine::bugs::check_catalogue(bugs, Wrong::named);
         }

@@ -508,7 +508,7 @@ mod tests {
     }
 
     #[test]
-    fn votes_of_an_earlier_round_do_not_count_and_a_later_one_begins_anew() {
+    fn votes_of_an_earlier_round_do_not_count_and_a_later_round_starts_again() {
         let own = vote(1, 1, A);
         let early = (B, looks(0, own));
         let (election, _) = hears(A, Some(own), false, &[early]);
@@ -553,7 +553,7 @@ mod tests {
     }
 
     #[test]
-    fn an_observer_settles_for_what_voters_are_of_one_mind_about() {
+    fn an_observer_follows_the_leader_that_the_voters_agree_on() {
         let observer = NodeId(4);
         let best = vote(1, 1, C);
         let heard = [(B, looks(3, best)), (A, looks(3, best))];

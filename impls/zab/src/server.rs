@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_read_says_what_was_seen() {
+    fn a_local_read_carries_the_zxid_that_the_client_has_seen() {
         let seen = Zxid {
             epoch: 2,
             counter: 3,
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_says_what_it_reflects() {
+    fn a_reply_has_the_zxid_that_it_reflects() {
         let zxid = Zxid {
             epoch: 1,
             counter: 7,

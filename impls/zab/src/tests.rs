@@ -173,7 +173,7 @@ fn check(
 }
 
 #[test]
-fn a_promise_is_durable_before_it_is_spoken() {
+fn a_promise_is_durable_before_it_is_sent() {
     check(
         &config(B),
         &durable(1, 1, &[(1, 1)]),
@@ -391,7 +391,7 @@ fn what_answers_an_earlier_attempt_to_follow_is_not_heard() {
 }
 
 #[test]
-fn who_follows_before_the_leader_knows_is_not_forgotten() {
+fn an_early_follower_is_not_forgotten() {
     let config = Config {
         settles_late: true,
         ..config(C)

@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_is_what_it_said_and_where() {
+    fn a_panic_is_reported_with_its_message_and_location() {
         assert_eq!(catch_panic(|| 1), Ok(1));
         let said = catch_panic(|| panic!("term {} went back", 3)).unwrap_err();
         assert!(

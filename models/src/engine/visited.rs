@@ -387,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_threads_one_is_first() {
+    fn only_one_of_two_threads_finds_a_fingerprint_new() {
         let seen = VisitedSet::new(2, None);
         let new = std::thread::scope(|scope| {
             let threads = [(); 2].map(|()| scope.spawn(|| fill(&seen, 0..100_000)));

@@ -333,7 +333,8 @@ impl SimCluster {
             | ModelStep::Administer { .. } => self.effects.is_no_op(),
             ModelStep::Request { node, .. } if self.skips_refusals => {
                 let outputs = &self.effects.outputs;
-                let is_futile = !self.effects.changed && step.is_told_nothing(&self.state, outputs);
+                let is_futile =
+                    !self.effects.changed && step.client_learns_nothing(&self.state, outputs);
                 let known = &mut self.memos[index_of(node)].futile_requests;
                 known.extend(is_futile.then_some(step));
                 is_futile

@@ -220,7 +220,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn equal_values_stand_once_whoever_puts_them() {
+    fn equal_values_are_stored_once_whichever_thread_interns_them() {
         let table = InternTable::new(0);
         let put = || (0..1000_u64).map(|n| table.intern(vec![n / 2])).collect();
         let [one, other]: [Vec<Shared<Vec<u64>>>; 2] = std::thread::scope(|scope| {

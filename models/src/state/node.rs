@@ -705,11 +705,11 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
         let sends = outputs
             .iter()
             .any(|output| matches!(output, Output::Send { .. }));
-        sends && visible.all(gated) && self.only_forgets()
+        sends && visible.all(gated) && self.is_persisted_trivial()
     }
 
     /// Returns whether handling `Persisted` would do no more than `forget_outstanding`.
-    fn only_forgets(&self) -> bool {
+    fn is_persisted_trivial(&self) -> bool {
         let mut stepped = self.node.machine.clone();
         let mut outputs = Outputs::limited_to(OUTPUTS_MAX);
         let step = || stepped.step(self.context(), Input::Persisted(1), &mut outputs);

@@ -200,7 +200,7 @@ impl ModelStep {
     /// Returns whether this step is a request whose client learns nothing from `outputs`: they hold
     /// only a refusal, or an answer that the client no longer needs. A first request that gets no
     /// answer does not count, because its client waits from then on.
-    pub(crate) fn is_told_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
+    pub(crate) fn client_learns_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let Self::Request { operation, .. } = *self else {
             return false;
         };
@@ -353,7 +353,7 @@ impl Action {
             Some(AnyReaction::Effect { changed, .. }) => !changed,
             _ => self.is_no_op(),
         };
-        is_unchanged && self.step.is_told_nothing(state, self.outputs())
+        is_unchanged && self.step.client_learns_nothing(state, self.outputs())
     }
 
     /// Returns the step in a form that is valid in other states, and whether its answer is lost.

@@ -146,7 +146,7 @@ pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
             Storage::Copy { of, .. } => {
                 // Keep the copy private: the original may have been protected only by its folder.
                 fs::set_permissions(parent, Permissions::from_mode(0o700))?;
-                fs::copy(of, place).map_err(|error| naming(of, &error))?;
+                fs::copy(of, place).map_err(|error| with_path(of, &error))?;
                 copy_owner_and_mode(of, place)?;
             }
             Storage::Text { file, .. } | Storage::InRoot { file, .. } => write_text(place, file)?,
@@ -224,13 +224,13 @@ fn hide_runs(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
 }
 
 fn copy_owner_and_mode(from: &Path, to: &Path) -> io::Result<()> {
-    let about = fs::metadata(from).map_err(|error| naming(from, &error))?;
+    let about = fs::metadata(from).map_err(|error| with_path(from, &error))?;
     // The owner may have no id in this user namespace.
     let _ = chown(to, Some(about.uid()), Some(about.gid()));
     fs::set_permissions(to, about.permissions())
 }
 
 /// Adds the path to an error.
-fn naming(path: &Path, error: &io::Error) -> io::Error {
+fn with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::other(format!("{}: {error}", path.display()))
 }

@@ -42,12 +42,15 @@ pub fn resolve(
         return Ok(stack);
     }
 
-    let stack = Arc::new(resolve_anew(request, progress)?);
+    let stack = Arc::new(resolve_uncached(request, progress)?);
     session::remember_stack(request, &stack);
     Ok(stack)
 }
 
-fn resolve_anew(request: &StackRequest, progress: Progress<'_>) -> Result<ContainerStack, String> {
+fn resolve_uncached(
+    request: &StackRequest,
+    progress: Progress<'_>,
+) -> Result<ContainerStack, String> {
     let compose = Compose::new(request)?;
     let mut project = compose.read_project(progress)?;
     leave_out(&mut project, &request.without)?;

@@ -146,7 +146,7 @@ async fn before<T>(deadline: Option<Instant>, step: impl Future<Output = T>) -> 
 
 /// Returns whether a miss of this step may be a violation. Such a step gets its usual time, even
 /// past the run's deadline.
-fn tests_promise(step: &Step) -> bool {
+fn miss_may_be_violation(step: &Step) -> bool {
     let Step::Await(wait) = step else {
         return false;
     };
@@ -165,7 +165,7 @@ impl<'a, S: Stage> Round<'a, S> {
                 self.stage.note_step(begun);
             }
 
-            let deadline = if tests_promise(&group[0]) {
+            let deadline = if miss_may_be_violation(&group[0]) {
                 None
             } else {
                 self.stage.deadline()

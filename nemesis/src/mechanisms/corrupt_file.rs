@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_to_damage_is_said() {
+    fn a_folder_without_files_to_damage_is_reported() {
         let (_folder, mut of) = data();
         of.files = vec!["*.db".to_owned()];
         let error = damage(&of, Damage::Cut, 1).err().unwrap();

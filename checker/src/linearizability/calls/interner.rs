@@ -422,7 +422,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_carried_out_leaves_nothing_but_its_end() {
+    fn a_replay_interns_only_its_final_state() {
         let (object, classes) = stack();
         let mut pushed = classes.iter().copied().cycle().take(1000);
         let left = object.steps.replay(object.initial, &mut pushed);

@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_an_order_fails() {
+    fn evidence_that_has_an_order_fails() {
         let (object, mut calls) = writes_and_a_read(2, 1);
         assert_eq!(recheck_all(&object, &calls, &[0]), Recheck::Fails);
         // After the other write has moved, there is no order.

@@ -224,7 +224,7 @@ fn long_histories_of_many_clients_are_decided() {
 }
 
 #[test]
-fn what_is_left_to_try_is_told_as_held() {
+fn untried_moves_count_towards_memory() {
     // A read that thousands of sets of the open transfers can explain.
     let operation = |invoked, completed, does| TimedOp {
         invoked,

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn silence_begins_after_the_last_answer_and_no_client_speaks_during_it() {
+    async fn a_pause_waits_for_open_operations_and_blocks_new_ones() {
         let gate = Arc::new(ClientGate::default());
         let operation = gate.enter(1).await;
         let answer = async { drop(operation) };

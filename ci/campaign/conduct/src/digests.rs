@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_stands_still_while_others_go_on_does_not_catch_up() {
+    fn a_node_that_stalls_while_others_advance_is_reported_as_behind() {
         let stays = |look: u32| vec![90 + u64::from(look) / 20, 50, 90];
         assert_eq!(after(600, 0, stays), None);
         let Some(Digests::Behind(lag)) = after(601, 0, stays) else {
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_blamed_for_what_nobody_can_tell() {
+    fn no_node_is_blamed_if_the_polls_are_inconclusive() {
         let goes_on = |look: u32| 90 + u64::from(look) / 20;
         let is_apart = |ended| matches!(ended, Some(Digests::Apart(..)));
         // The cases: a node is silent; no node advances; a node may be a spare; a node has reached

@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn people_are_told_what_was_not_as_usual() {
+    fn the_note_reports_anything_unusual_about_the_live_check() {
         let usual = LiveResult::default();
         let hard = LiveResult {
             given_up: 2,

@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_ended_is_told_with_its_last_words() {
+    fn a_crashed_node_is_reported_with_the_end_of_its_log() {
         let check = crash_result(
             &ExitEvent {
                 node: 2,

@@ -168,7 +168,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn everything_must_be_decided_where_somebody_can() {
+    fn every_transaction_must_be_decided_if_its_coordinator_responds() {
         let missed = |doubts: &[&str], undecided: u64, silent: &[&str]| {
             let doubt = InDoubt {
                 coordinator: "n3".to_owned(),

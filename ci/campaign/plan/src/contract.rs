@@ -308,7 +308,7 @@ stands = { kill = "minority", clock = "none" }
 "#;
 
     #[test]
-    fn what_a_system_does_not_promise_to_stand_takes_a_word_more() {
+    fn faults_outside_the_contract_need_beyond_contract() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("system.toml");
         std::fs::write(&file, MANIFEST).unwrap();
@@ -377,7 +377,7 @@ stands = { kill = "minority", clock = "none" }
     }
 
     #[test]
-    fn what_is_promised_of_a_kill_holds_of_whatever_ends_nodes() {
+    fn the_limit_for_kills_applies_to_every_fault_that_ends_nodes() {
         let folder = tempfile::tempdir().unwrap();
         let stands = r#"kill = "none", terminate = "one", packet = "none", loss = "minority""#;
         let text = MANIFEST.replace(r#"kill = "minority", clock = "none""#, stands);

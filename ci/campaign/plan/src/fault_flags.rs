@@ -465,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn an_aim_may_name_its_fault() {
+    fn a_target_may_name_its_fault() {
         for text in ["leader", "kill:majority", "coordinator", "compact:prepared"] {
             assert_eq!(text.parse::<TargetArg>().unwrap().to_string(), text);
         }

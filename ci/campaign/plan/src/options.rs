@@ -537,7 +537,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_a_file_is_shown_where_it_stands() {
+    fn a_mistake_in_a_file_is_shown_with_its_position() {
         let error = refused("nodes = 3\ntime = \"abc\"\n");
         assert!(
             error.starts_with("campaign.toml:2:8: expected a duration"),
@@ -561,7 +561,7 @@ mod tests {
     }
 
     #[test]
-    fn a_number_out_of_range_is_shown_where_it_stands() {
+    fn a_number_out_of_range_is_shown_with_its_position() {
         for (text, expected) in [
             (
                 "time = \"5s\"\nnodes = 0\n",

@@ -124,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_has_the_roles_that_its_nodes_tell() {
+    fn a_system_has_the_roles_that_its_nodes_report() {
         assert_eq!(reported_with(Capability::OPERATOR), []);
         assert_eq!(reported_with(&[Capability::Leader]), [Role::Leader]);
         let transactions = [Role::Coordinator, Role::Prepared];

@@ -274,13 +274,13 @@ mod tests {
     use crate::testing::planned;
 
     /// A stub of a system that has the capabilities `known` and is never started.
-    struct Deaf {
+    struct StubSystem {
         known: &'static [Capability],
     }
 
-    const DEAF: Deaf = Deaf { known: &[] };
+    const NO_CAPABILITIES: StubSystem = StubSystem { known: &[] };
 
-    impl System for Deaf {
+    impl System for StubSystem {
         fn name(&self) -> &str {
             "deaf"
         }
@@ -301,10 +301,10 @@ mod tests {
     #[test]
     fn a_crash_at_a_place_is_refused_where_nodes_cannot_be_asked() {
         let info = planned("raft", 5).system.info;
-        let refused = check_faults(&info, &DEAF, &[FaultKind::CrashAt]);
+        let refused = check_faults(&info, &NO_CAPABILITIES, &[FaultKind::CrashAt]);
         let error = refused.unwrap_err().to_string();
         assert!(error.contains("the nodes of deaf cannot"), "{error}");
-        assert!(check_faults(&info, &DEAF, FaultKind::DEFAULT).is_ok());
+        assert!(check_faults(&info, &NO_CAPABILITIES, FaultKind::DEFAULT).is_ok());
     }
 
     #[test]
@@ -333,11 +333,11 @@ mod tests {
     }
 
     #[test]
-    fn what_a_system_cannot_do_is_refused_with_what_it_can() {
+    fn an_unsupported_fault_is_refused_with_advice() {
         let faults = [FaultKind::Kill, FaultKind::Membership, FaultKind::Compact];
         let info = planned("raft", 5).system.info;
         let refused = |known, faults| {
-            let refused = check_faults(&info, &Deaf { known }, faults);
+            let refused = check_faults(&info, &StubSystem { known }, faults);
             refused.err().map(|error| error.to_string())
         };
         assert_eq!(refused(Capability::OPERATOR, &faults[..]), None);
@@ -349,7 +349,7 @@ mod tests {
             refused(&[], &faults).unwrap(),
             "deaf does not support the fault membership; try --faults kill"
         );
-        let error = check_compaction(&DEAF, Some(5));
+        let error = check_compaction(&NO_CAPABILITIES, Some(5));
         let error = error.unwrap_err().to_string();
         assert!(error.contains("leave out --compact-after 5"), "{error}");
     }

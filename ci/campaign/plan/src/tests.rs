@@ -65,7 +65,7 @@ fn a_schedule_with_two_faults_on_one_node_is_refused_unless_a_run_recorded_it() 
 }
 
 #[test]
-fn what_hits_a_role_is_drawn_only_where_the_system_has_it() {
+fn a_fault_on_a_role_is_drawn_only_if_the_system_has_that_role() {
     for system in ["raft", "paxos", "zab"] {
         let options = planned(system, 5).schedule_options();
         assert_eq!(options.roles, [Role::Leader], "{system}");
@@ -235,7 +235,7 @@ fn an_unknown_name_is_refused_with_the_known_ones() {
 }
 
 #[test]
-fn what_is_about_other_faults_is_refused_with_the_mend() {
+fn an_option_for_other_faults_is_refused_with_advice() {
     let prefix = |faults: &str, (option, value): (&str, &str)| {
         resolved(json!({ "system": "raft", "faults": faults, option: value }))
     };

@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_end_has_no_end() {
+    fn a_doubt_that_never_ends_has_no_end_time() {
         let doubts = watched(&[(3, &[], 0..50), (1, &["a"], 100..900)]);
         assert_eq!(intervals(&doubts)[0].until_ns, None);
     }

@@ -60,7 +60,7 @@ pub fn untested_faults<'a>(
     exposure: &FaultExposure,
     faults: &'a [FaultReport],
 ) -> Vec<&'a FaultReport> {
-    if exposure.has_success_under(&telling_faults(faults)) {
+    if exposure.has_success_under(&significant_faults(faults)) {
         return Vec::new();
     }
     let effective = faults.iter().filter(|fault| fault.effective);
@@ -78,7 +78,7 @@ pub fn faults_without_result<'a>(
     faults: &'a [FaultReport],
 ) -> Vec<&'a FaultReport> {
     let executions = || tests.executions.iter();
-    let telling = telling_faults(faults);
+    let telling = significant_faults(faults);
     if executions().any(|execution| execution.has_result_under_fault(&telling)) {
         return Vec::new();
     }
@@ -109,7 +109,7 @@ fn needs_every_node(system: &SystemPlan) -> bool {
 
 /// Returns the faults under which a success shows that a run has tested something. Most holds last
 /// only for milliseconds, so held links count only in a run without other faults.
-fn telling_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
+fn significant_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
     let effective = faults.iter().filter(|it| it.effective).cloned();
     let (holds, others): (Vec<_>, Vec<_>) =
         effective.partition(|it| it.fault == FaultKind::HELD_LINKS);
@@ -189,7 +189,7 @@ mod tests {
 
         for (has_paused, expected) in [(true, FaultKind::Pause), (false, FaultKind::HELD_LINKS)] {
             let faults = [report("held-links", true), report("pause", has_paused)];
-            let telling = Vec::from_iter(telling_faults(&faults).iter().map(|it| it.fault));
+            let telling = Vec::from_iter(significant_faults(&faults).iter().map(|it| it.fault));
             assert_eq!(telling, [expected]);
         }
     }

@@ -85,7 +85,7 @@ impl StretchQueue {
 }
 
 /// Writes the steps of stretches, as far as the system and the user's flags allow them.
-struct Cast<'a> {
+struct StretchWriter<'a> {
     usual: &'a Plan,
     service: &'a ServiceLayout,
     has_switch: bool,
@@ -109,7 +109,7 @@ impl Stretch {
     pub fn write_script(self, usual: &Plan) -> Option<Script> {
         let layout = usual.layout();
         let service = layout.services.iter().find(|it| it.has_clients)?;
-        let mut cast = Cast {
+        let mut cast = StretchWriter {
             usual,
             service,
             has_switch: layout.has_switch,
@@ -136,7 +136,7 @@ impl Stretch {
     }
 }
 
-impl Cast<'_> {
+impl StretchWriter<'_> {
     fn name_away(&self) -> String {
         let role = match self.service.leader {
             Some(_) if self.service.is_cluster => "follower",

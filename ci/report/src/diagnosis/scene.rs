@@ -132,7 +132,7 @@ impl<'a> Scene<'a> {
     }
 
     /// Returns whether a read has returned a value that can be right or wrong.
-    pub fn is_telling(&self, read: &Operation) -> bool {
+    pub fn is_checkable(&self, read: &Operation) -> bool {
         let Outcome::Ok(value) = &read.outcome else {
             return false;
         };

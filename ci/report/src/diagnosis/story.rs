@@ -22,7 +22,7 @@ pub fn steps(
 ) -> Vec<Step> {
     let on_key = scene.operations.iter().filter(|it| it.key == wrong.key);
     let (mut reads, mut writes): (Vec<_>, Vec<_>) = on_key.partition(|it| is_read(it));
-    reads.retain(|it| scene.is_telling(it));
+    reads.retain(|it| scene.is_checkable(it));
 
     // Of two replicas that differ, the later read is not always the wrong one.
     let misreads = find_misreads(scene, wrong);

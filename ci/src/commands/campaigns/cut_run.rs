@@ -21,11 +21,11 @@ pub fn is_cut(report: &RunReport) -> bool {
     let mut kinds = report.checks.iter().filter_map(|check| check.kind.as_ref());
     report.verdict == Conclusion::Unknown
         && (report.is_interrupted || are_checkers_stopped())
-        && !kinds.any(outlasts_more_time)
+        && !kinds.any(is_unknown_regardless_of_time)
 }
 
 /// Returns whether this failure would leave a run unknown however long it went on.
-fn outlasts_more_time(kind: &FailureKind) -> bool {
+fn is_unknown_regardless_of_time(kind: &FailureKind) -> bool {
     matches!(
         kind,
         FailureKind::UnexplainedOutage

@@ -153,7 +153,7 @@ impl<'a> Generation<'a> {
             results.goes_on = false;
         }
         if results.goes_on {
-            self.require_substance(results)?;
+            self.require_meaningful_search(results)?;
         }
         Ok(())
     }
@@ -167,7 +167,7 @@ impl<'a> Generation<'a> {
     }
 
     /// Records a gap, or fails, unless some complete search was wide enough to find a bug.
-    fn require_substance(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
+    fn require_meaningful_search(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         let lacks_write =
             results.is_all_generated && self.has_tried_write && !self.has_complete_write;
         match self.endless.take() {

@@ -36,26 +36,18 @@ pub enum Stage {
     FirstSeeds(u64),
     /// Runs the written searches. With `may_give_up`, a search that grows far beyond its usual size
     /// is abandoned.
-    Written {
-        may_give_up: bool,
-    },
+    Written { may_give_up: bool },
     /// Generated searches, until their budget is spent.
     Generated,
     /// Simulates this number of seeds after the searches.
     LastSeeds(u64),
     /// Checks that the goals were reached. Without written searches, this must wait until after the
     /// other stages. The user's bounds may make some goals unreachable, so not all are always due.
-    Goals {
-        are_all_due: bool,
-    },
+    Goals { are_all_due: bool },
     /// Further seeds, for half of the time that the check may take.
-    MoreSeeds {
-        until: Duration,
-    },
+    MoreSeeds { until: Duration },
     /// Further generated searches, until the check has taken this long.
-    MoreSearches {
-        until: Duration,
-    },
+    MoreSearches { until: Duration },
 }
 
 /// One of several parts of a check.

@@ -157,7 +157,10 @@ impl CheckResults<'_> {
 
     /// Passes on the result of a stage. After a seed has failed, an error only becomes a note, so
     /// that the seed's violation is still reported.
-    pub fn outlast(&mut self, further_work: anyhow::Result<()>) -> anyhow::Result<()> {
+    pub fn tolerate_error_after_failed_seed(
+        &mut self,
+        further_work: anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
         match further_work {
             Err(error) if self.seeds.failed().is_some() => {
                 self.notes

@@ -38,7 +38,7 @@ impl<'a> CheckPlan<'a> {
         let mut generation = None;
         for &stage in &self.request.stages {
             let done = self.run_stage(stage, &mut results, &mut generation);
-            results.outlast(done)?;
+            results.tolerate_error_after_failed_seed(done)?;
         }
         Ok(results)
     }

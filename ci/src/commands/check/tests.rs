@@ -147,7 +147,7 @@ fn a_bound_that_one_search_has_anyway_is_repeated_for_another() {
 }
 
 #[test]
-fn what_there_is_not_is_refused_with_what_there_is() {
+fn an_unknown_name_is_refused_with_the_known_names() {
     for words in [
         "raft --bug no-such-bug",
         "raft --prefix nowhere",

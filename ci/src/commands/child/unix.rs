@@ -9,7 +9,7 @@ use tokio::process::Child;
 pub(super) use tribunal_nemesis::process::end_with_parent;
 
 /// Lets the child print the same program name in commands as this process.
-pub(super) fn named_alike(command: &mut Command) {
+pub(super) fn inherit_program_name(command: &mut Command) {
     if let Some(typed) = std::env::args_os().next() {
         command.arg0(typed);
     }

@@ -13,4 +13,4 @@ pub(super) fn ask_to_end(child: &mut Child) {
 pub(super) fn end_with_parent(_: &mut Command) {}
 
 /// Does nothing: the child prints its own path in commands.
-pub(super) fn named_alike(_: &mut Command) {}
+pub(super) fn inherit_program_name(_: &mut Command) {}

@@ -77,7 +77,7 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
         let mut answers_to = |question: usize| {
             let later = candidates.iter().zip(&mut results).skip(position);
             let own = later.filter(|(it, _)| it.origin == Some((position, question)));
-            sort_out(own.filter_map(|(it, result)| Some((&it.answer, result.take()?))))
+            keep_fitting_answers(own.filter_map(|(it, result)| Some((&it.answer, result.take()?))))
         };
 
         let result = match &candidate.finding {
@@ -98,7 +98,7 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
 }
 
 /// Leaves out the answers that do not fit the file, and fails if none does.
-fn sort_out<'a>(
+fn keep_fitting_answers<'a>(
     results: impl Iterator<Item = (&'a Answer, anyhow::Result<Resolution>)>,
 ) -> anyhow::Result<Vec<Answered<'a>>> {
     let (mut fitting, mut misfit) = (Vec::new(), None);

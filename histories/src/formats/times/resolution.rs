@@ -294,14 +294,14 @@ mod tests {
     }
 
     #[test]
-    fn a_grid_is_the_clocks_if_a_client_begins_twice_at_one_time() {
+    fn a_repeated_start_time_proves_the_step_of_the_clock() {
         assert_eq!(steps((0..60).map(|it| it / 3 * 4)), (4, 0));
         assert_eq!(steps((0..60).map(|it| it / 3 * 125 / 8)), (16, 0));
         assert_eq!(steps((0..60).map(|it| it / 3)), (1, 0));
     }
 
     #[test]
-    fn without_that_only_an_odd_step_is_suspected() {
+    fn without_a_repeated_time_only_an_odd_step_is_suspected() {
         assert_eq!(steps((0..6).map(|it| it * 125 / 8)), (1, 15));
         assert_eq!(steps((0..60).map(|it| it * 10)), (1, 0));
 

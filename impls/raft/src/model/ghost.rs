@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_whose_entry_was_taken_over_before_falls_too_late() {
+    fn a_crash_does_not_count_once_a_later_term_has_committed_the_entry() {
         let entry = Entry {
             term: 1,
             command: Command::Noop,

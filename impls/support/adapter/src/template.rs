@@ -674,7 +674,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_placeholder_is_refused_with_the_mend() {
+    fn an_unknown_placeholder_is_refused_with_a_hint() {
         let error = filled("--id {id}").unwrap_err();
         assert!(error.starts_with("unknown placeholder `{id}`"), "{error}");
         assert!(error.ends_with("braces: {{id}}"), "{error}");

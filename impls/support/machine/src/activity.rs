@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_is_silent_from_one_call_to_the_next_does_not_answer() {
+    fn a_peer_that_is_silent_between_two_calls_is_missing() {
         let mut roll = ActivityTracker::default();
         roll.hear(NodeId(2));
         roll.hear(NodeId(3));

@@ -389,7 +389,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cas_of_nothing_says_so() {
+    fn a_cas_of_a_missing_key_reports_it_as_missing() {
         let mut store = Store::new(0);
         let cas = Operation::Cas {
             key: 1,

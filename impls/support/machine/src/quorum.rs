@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn quorums_that_nobody_can_be_or_everybody_is_are_refused() {
+    fn unreachable_and_empty_quorums_are_refused() {
         let counts = |one, two| Quorums::new(nodes(3), Rule::Counts { one, two });
         let too_many = QuorumError::OutOfReach {
             phase: Phase::Two,

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn another_snapshot_begins_anew() {
+    fn a_chunk_of_another_snapshot_starts_again() {
         let (one, other) = (snapshot(1, 3), snapshot(2, 3));
         let mut slot = None;
         assert_eq!(Arriving::gather(&mut slot, one.chunk(0, 2), false), None);

@@ -277,7 +277,7 @@ mod tests {
     /// Applies every short sequence of insertions and removals to a `Map` and a `BTreeMap`, and
     /// compares them.
     #[test]
-    fn it_is_the_map_that_a_tree_is() {
+    fn a_map_behaves_like_a_btree_map() {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
         for word in 0..6_u32.pow(5) {
             let (mut short, mut tree) = (Map::default(), BTreeMap::new());

@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_call_is_what_its_words_say() {
+    fn a_call_is_decoded_from_its_name_and_value() {
         let calls = [
             (Call::Read, "read", "null"),
             (Call::Write(Some(3)), "write", "3"),

@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_enum_has_no_kinds() {
+    fn a_type_that_is_not_an_enum_has_no_kinds() {
         assert!(kinds::<u64>().is_empty());
         assert!(kinds::<Vec<Record>>().is_empty());
     }

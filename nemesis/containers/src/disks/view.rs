@@ -14,7 +14,7 @@ use std::process::Command;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-use super::naming;
+use super::with_path;
 use crate::layout::HostView;
 
 const NONE: Option<&str> = None;
@@ -55,7 +55,7 @@ fn enter(run: &Path) -> io::Result<()> {
             && place.metadata()?.is_dir()
             && covered.iter().any(|it| target.starts_with(it))
         {
-            fs::create_dir_all(target).map_err(|error| naming(target, &error))?;
+            fs::create_dir_all(target).map_err(|error| with_path(target, &error))?;
         }
         if target.exists() {
             bind(place, target)?;
@@ -79,5 +79,5 @@ fn enter(run: &Path) -> io::Result<()> {
 fn bind(place: &File, target: &Path) -> io::Result<()> {
     let source = format!("/proc/self/fd/{}", place.as_raw_fd());
     let bound = mount(Some(&*source), target, NONE, MsFlags::MS_BIND, NONE);
-    bound.map_err(|error| naming(target, &error.into()))
+    bound.map_err(|error| with_path(target, &error.into()))
 }

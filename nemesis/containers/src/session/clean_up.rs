@@ -53,7 +53,7 @@ pub fn clean_up(run: &Path) {
     }
 
     for _ in 0..PASSES_MAX {
-        if !hand_back(run) {
+        if !give_files_to_user(run) {
             break;
         }
     }
@@ -112,7 +112,7 @@ fn replace_link(link: &Path) {
 
 /// Gives all files of a run to the user, who is root in this namespace. Returns whether any file
 /// had another owner.
-fn hand_back(run: &Path) -> bool {
+fn give_files_to_user(run: &Path) -> bool {
     let mut has_changed = false;
     let mut left = vec![run.to_owned()];
 

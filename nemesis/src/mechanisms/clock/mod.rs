@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_is_told_what_the_clock_is_set_to() {
+    fn a_program_reads_the_time_that_the_clock_is_set_to() {
         let folder = tempfile::tempdir().unwrap();
         let clock = FakeClock::new(folder.path()).unwrap();
         let is_near = |one: f64, other: f64| (one - other).abs() < 60.0;

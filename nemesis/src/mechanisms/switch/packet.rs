@@ -329,7 +329,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn what_is_missed_first_is_the_oldest_that_says_something() {
+    fn the_oldest_packet_with_content_is_needed_first() {
         let missed = |packet: &[u8], older: &[u8]| {
             let tcp = TcpSegment::parse(packet).unwrap();
             tcp.is_missed_before(packet, older)

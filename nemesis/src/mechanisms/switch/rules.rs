@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_muted_still_says_what_was_heard() {
+    fn a_muted_sender_still_acknowledges() {
         let mut rules = LinkRules::default();
         rules.cuts.add(Cut::Mute);
         let mut rng = ChaCha8Rng::seed_from_u64(1);

@@ -270,7 +270,7 @@ fn asking_for_one_more_kind_leaves_the_times_of_links_as_they_are() {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn impossible_options_are_refused() {
     let refused = |options: ScheduleOptions| draw(1, &options).unwrap_err().to_string();
     let lone = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 1, Duration::from_secs(20));
     expect!["expected a target of partition that fits 1 node, found isolate-one, isolate-leader, majority-minority, halves, bridge"]

@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn the_failover_of_one_service_does_not_stand_for_another() {
+    fn the_failover_of_one_service_does_not_count_for_another() {
         let layout = planned("patroni", 1).layout();
         let mut tally = ScenarioTally::default();
         tally
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_nobody_has_missed_make_a_failover_only_all_together() {
+    fn unnoticed_failovers_count_once_every_node_has_had_one() {
         let mut tally = ScenarioTally::default();
         for _ in 0..3 {
             assert!(tally.is_open(FAILOVER.name, 0));

@@ -67,7 +67,7 @@ fn killed(after: [Option<u64>; 2]) -> (Vec<FaultReport>, Replies) {
 }
 
 #[test]
-fn who_is_killed_and_suspected_in_time_is_no_finding() {
+fn a_killed_node_that_is_suspected_in_time_is_no_finding() {
     let (faults, answers) = killed([Some(200), Some(500)]);
     let check = judged(&faults, 4_500, &answers);
     assert_eq!(check.verdict, Conclusion::Valid, "{:?}", check.shown);
@@ -82,7 +82,7 @@ fn who_is_killed_and_suspected_in_time_is_no_finding() {
 }
 
 #[test]
-fn who_is_killed_and_not_suspected_is_missed() {
+fn a_killed_node_that_is_not_suspected_is_missed() {
     let (faults, answers) = killed([Some(200), None]);
     let check = judged(&faults, 4_500, &answers);
     assert_eq!(check.verdict, Conclusion::Invalid);

@@ -87,7 +87,7 @@ async fn what_was_read_is_recorded_though_the_read_named_accounts() {
 }
 
 #[tokio::test]
-async fn one_that_ends_leaves_what_was_open_unknown_and_is_started_again() {
+async fn a_driver_that_exits_leaves_open_operations_unknown_and_is_restarted() {
     let folder = tempfile::tempdir().unwrap();
     // The second driver process serves the client's second `open`, so the client has the number 2
     // there.

@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn who_leads_no_more_is_not_asked() {
+    fn a_former_leader_gets_no_operation() {
         const ROLE: &str = "*2\r\n$8\r\nsentinel\r\n*1\r\n$4\r\nmain\r\n";
         const COPY: &str = "*5\r\n$5\r\nslave\r\n$1\r\nx\r\n:6379\r\n$4\r\nsync\r\n:-1\r\n";
         const LEADER: &str = "*3\r\n$6\r\nmaster\r\n:9\r\n*2\r\n\

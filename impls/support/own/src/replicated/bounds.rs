@@ -103,7 +103,12 @@ impl Load {
 
     /// Returns the number of entries to keep, if the log is due for a snapshot at the index
     /// `applied`.
-    pub(super) fn due_keeping(&self, raft: &Raft, applied: u64, setup: &Setup) -> Option<u64> {
+    pub(super) fn entries_to_keep_if_due(
+        &self,
+        raft: &Raft,
+        applied: u64,
+        setup: &Setup,
+    ) -> Option<u64> {
         let most = 1 << setup.setting_or_default(&COMPACT);
         let is_long = applied - raft.log().base().index >= most;
         if setup.has_bug(UNBOUNDED) {

@@ -384,7 +384,11 @@ where
     /// Replaces old log entries with a snapshot of the copy, if a snapshot is due.
     fn compact_if_long(&mut self, config: &raft::Config, host: &mut Host<'_, Self>) {
         let Some(raft) = &mut self.0.raft else { return };
-        let Some(keep) = self.0.load.due_keeping(raft, self.0.applied, host.setup) else {
+        let Some(keep) = self
+            .0
+            .load
+            .entries_to_keep_if_due(raft, self.0.applied, host.setup)
+        else {
             return;
         };
 

@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retried_write_fails_only_if_no_attempt_was_risked() {
+    fn a_retried_write_fails_only_if_no_attempt_may_have_been_accepted() {
         let unavailable = || refused(Code::TEMPORARILY_UNAVAILABLE);
         assert_eq!(
             retried(vec![not_sent(), unavailable()]),
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn redirects_are_counted_anew_after_a_rest() {
+    fn the_redirect_count_resets_after_a_pause() {
         let attempts = vec![redirected(2), redirected(1), redirected(2), redirected(1)];
         assert_eq!(
             retried(attempts),

@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_operation_of_this_client_is_none() {
+    fn an_unsupported_operation_yields_no_request() {
         for (f, text) in [
             ("write", "1"),
             (TXN, "1"),

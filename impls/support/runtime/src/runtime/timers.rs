@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn an_election_lasts_between_once_and_twice_its_base_drawn_anew() {
+    fn an_election_timeout_is_random_between_once_and_twice_its_base() {
         let (mut timers, now) = (timers(7), Instant::now());
         let base = TimerConfig::default().election;
         let mut lengths: Vec<Duration> = Vec::new();

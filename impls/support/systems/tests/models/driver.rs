@@ -375,7 +375,7 @@ fn a_check_that_is_broken_off_is_unknown_and_says_so() {
 }
 
 #[test]
-fn what_there_is_not_is_refused() {
+fn unknown_names_are_refused() {
     for wrong in [
         CheckOptions {
             bug: Some("nothing".into()),

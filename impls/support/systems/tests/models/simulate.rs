@@ -398,7 +398,7 @@ fn a_simulation_that_is_broken_off_is_unknown_and_says_how_far_it_came() {
 }
 
 #[test]
-fn a_wrong_version_that_there_is_not_is_refused() {
+fn an_unknown_seeded_bug_is_refused() {
     let wrong = options(Some("nothing"), 1);
     let error = named("raft").simulate(&wrong, &mut |_| ControlFlow::Continue(()));
     assert!(error.expect_err("refused").is_usage());

@@ -116,7 +116,7 @@ fn a_last_frame_torn_at_any_byte_is_cut_and_written_over() {
 }
 
 #[test]
-fn what_lies_beside_comes_back_as_the_disk_has_it() {
+fn bulk_data_is_recovered_as_it_is_on_disk() {
     let folder = tempfile::tempdir().unwrap();
     let mut journal = open(&folder).unwrap();
     let beside = |byte| vec![Record::Beside(Bulk(vec![byte; 4]))];

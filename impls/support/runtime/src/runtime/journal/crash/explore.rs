@@ -52,7 +52,7 @@ pub(super) struct Exposure {
 
 /// The numbers of crashes and recoveries that were explored.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Looked {
+pub(super) struct ExploredCounts {
     pub(super) crashes: usize,
     pub(super) recoveries: usize,
 }
@@ -91,7 +91,7 @@ pub(super) type Disk = Arc<Simulated<Exposure>>;
 #[derive(Default)]
 pub(super) struct Explorer {
     mutant: Option<Mutant>,
-    looked: Looked,
+    looked: ExploredCounts,
     /// The cases that were already explored, each with its depth, so that none is explored twice.
     seen: HashSet<(State, Exposure, u8)>,
 }
@@ -105,7 +105,7 @@ impl Explorer {
     }
 
     /// Checks every crash of a script.
-    pub(super) fn crashes(&mut self, script: &[Step]) -> Result<Looked, Broken> {
+    pub(super) fn crashes(&mut self, script: &[Step]) -> Result<ExploredCounts, Broken> {
         let disk = self.perform(script, None)?;
         for moment in disk.moments() {
             self.crash(&moment.state, &moment.said, 2)?;
@@ -115,7 +115,7 @@ impl Explorer {
 
     /// Checks every crash of a script in which one operation fails, for each operation and each
     /// kind of failure.
-    pub(super) fn failures(&mut self, script: &[Step]) -> Result<Looked, Broken> {
+    pub(super) fn failures(&mut self, script: &[Step]) -> Result<ExploredCounts, Broken> {
         // Count the operations in a run without failures.
         let operations = self.perform(script, None)?.operations();
         for failing in 0..operations {

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_synced_with_its_name_survives_alone() {
+    fn a_synced_file_with_a_synced_name_has_one_image() {
         let (disk, state) = disk();
         let mut file = disk.create(Path::new("/f")).unwrap();
         file.write(b"hello").unwrap();
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_failed_sync_left_is_not_saved_by_the_next() {
+    fn a_later_sync_does_not_save_what_a_failed_sync_lost() {
         let (disk, state) = disk();
         let mut file = disk.create(Path::new("/f")).unwrap();
         disk.sync_folder(Path::new("/")).unwrap();

@@ -33,7 +33,7 @@ fn long(first: u64) -> Vec<Record> {
 }
 
 /// Checks that the journal keeps its guarantees after every crash of the script.
-fn every_crash_keeps_the_word(script: &[Step]) {
+fn assert_every_crash_recovers(script: &[Step]) {
     let looked = Explorer::of(None).crashes(script);
     let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
     println!("{looked:?}");
@@ -42,7 +42,7 @@ fn every_crash_keeps_the_word(script: &[Step]) {
 
 #[test]
 fn the_first_start_and_appends() {
-    every_crash_keeps_the_word(&[
+    assert_every_crash_recovers(&[
         Step::Commit(vec![push([1, 2])]),
         Step::Commit(vec![push([3])]),
     ]);
@@ -50,7 +50,7 @@ fn the_first_start_and_appends() {
 
 #[test]
 fn group_commits_of_several_sectors() {
-    every_crash_keeps_the_word(&[
+    assert_every_crash_recovers(&[
         Step::Commit(vec![push([1]), long(5), push([2, 3])]),
         Step::Commit(vec![push([4]), push([5])]),
     ]);
@@ -58,7 +58,7 @@ fn group_commits_of_several_sectors() {
 
 #[test]
 fn a_snapshot_installed_in_the_place_of_entries() {
-    every_crash_keeps_the_word(&[
+    assert_every_crash_recovers(&[
         Step::Commit(vec![push([1, 2, 3]), vec![Record::TruncateFrom(1)]]),
         Step::Commit(vec![long(5)]),
         Step::Commit(vec![vec![Record::TruncateFrom(2), Record::Push(9)]]),
@@ -66,7 +66,7 @@ fn a_snapshot_installed_in_the_place_of_entries() {
 }
 
 /// Checks the same guarantees with each disk operation failing in turn.
-fn every_failure_keeps_the_word(script: &[Step]) {
+fn assert_every_failure_recovers(script: &[Step]) {
     let looked = Explorer::of(None).failures(script);
     let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
     println!("{looked:?}");
@@ -74,8 +74,8 @@ fn every_failure_keeps_the_word(script: &[Step]) {
 }
 
 #[test]
-fn one_operation_of_all_fails() {
-    every_failure_keeps_the_word(&[
+fn each_operation_fails_in_turn() {
+    assert_every_failure_recovers(&[
         Step::Commit(vec![push([1, 2])]),
         Step::CheckpointAround(vec![push([3])]),
         Step::Restart,
@@ -130,7 +130,7 @@ mod sweeps {
     #[ignore = "a sweep: run by .ci/run all"]
     fn bytes_beside_the_journal() {
         let beside = |byte, length| vec![Record::Beside(Bulk(vec![byte; length]))];
-        every_crash_keeps_the_word(&[
+        assert_every_crash_recovers(&[
             Step::Commit(vec![beside(1, 600), push([1])]),
             Step::Restart,
             Step::Commit(vec![beside(2, 3)]),
@@ -141,7 +141,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn checkpoints_and_what_follows_them() {
-        every_crash_keeps_the_word(&[
+        assert_every_crash_recovers(&[
             Step::Commit(vec![push([1, 2])]),
             Step::Checkpoint,
             Step::Commit(vec![push([3])]),
@@ -153,7 +153,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn restarts_between_everything() {
-        every_crash_keeps_the_word(&[
+        assert_every_crash_recovers(&[
             Step::Restart,
             Step::Commit(vec![push([1, 2])]),
             Step::Restart,

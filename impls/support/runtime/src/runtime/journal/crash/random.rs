@@ -92,7 +92,7 @@ fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     Ok(())
 }
 
-fn keep_the_word(seeds: Range<u64>) {
+fn assert_lives_recover(seeds: Range<u64>) {
     let seeds = match std::env::var("JOURNAL_SEED") {
         Ok(seed) => vec![seed.parse().expect("JOURNAL_SEED is a number")],
         Err(_) => seeds.collect(),
@@ -104,7 +104,7 @@ fn keep_the_word(seeds: Range<u64>) {
 
 #[test]
 fn random_lives_keep_the_word() {
-    keep_the_word(0..LIVES / 6);
+    assert_lives_recover(0..LIVES / 6);
 }
 
 /// Asserts that some life, from the seed `from` on, exposes a seeded bug.
@@ -129,7 +129,7 @@ mod sweeps {
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
     fn many_random_lives_keep_the_word() {
-        keep_the_word(LIVES / 6..LIVES);
+        assert_lives_recover(LIVES / 6..LIVES);
     }
 
     #[test]
