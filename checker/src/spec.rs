@@ -8,13 +8,13 @@ use tribunal_histories::formats::etcd_robustness;
 use tribunal_histories::objects;
 
 use crate::custom_spec::CustomSpec;
+use crate::described_enum::described_enum;
 use crate::model::{Access, ModelSpec};
-use crate::named_enum::named_enum;
 use crate::specification::Recorded;
 use crate::specification::etcd::Etcd;
 use crate::verdict::parse_name;
 
-named_enum! {
+described_enum! {
     /// A specification for the operations of a recorded history.
     pub enum Spec {
         Register: "register", "registers: read and write";

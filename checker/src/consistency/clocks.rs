@@ -4,7 +4,7 @@
 
 use super::graph::OpGraph;
 use super::reads_from::{OpNode, ReadsFrom};
-use super::sessions::{EarlyExit, toposort};
+use super::sessions::{EarlyExit, order_or_cycle};
 use crate::linearizability::budget::Budget;
 
 /// The number of vertices between two checks of the budget. A check costs more than processing a
@@ -28,7 +28,7 @@ impl Clocks {
         counts: &dyn Fn(&OpNode) -> bool,
         budget: &Budget<'_>,
     ) -> Result<Self, EarlyExit> {
-        let order = toposort(graph)?;
+        let order = order_or_cycle(graph)?;
         let sessions = sources.sessions.len();
         let size = graph.vertices().saturating_mul(sessions);
         if !budget.allows(size.saturating_mul(size_of::<u32>())) {

@@ -1,9 +1,9 @@
 use std::str::FromStr;
 
-use crate::named_enum::named_enum;
+use crate::described_enum::described_enum;
 use crate::verdict::parse_name;
 
-named_enum! {
+described_enum! {
     /// A consistency model of registers, other than linearizability.
     pub enum Property {
         Sequential: "sequential",

@@ -106,7 +106,7 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
         graph.add(write, source, Reason::Seen(read));
     }
     add_own_writes(sources, &mut graph);
-    toposort(&graph).map(drop)
+    order_or_cycle(&graph).map(drop)
 }
 
 /// Checks that no read returns a write that comes before an earlier write of its session.
@@ -137,7 +137,7 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
     }
 
     add_own_writes(sources, &mut graph);
-    toposort(&graph).map(drop)
+    order_or_cycle(&graph).map(drop)
 }
 
 /// One of a session's writes to a key.
@@ -230,7 +230,7 @@ pub(super) fn check_arbitration(
     }
 
     add_own_writes(sources, &mut graph);
-    toposort(&graph).map(drop)
+    order_or_cycle(&graph).map(drop)
 }
 
 /// Adds the order of each session's writes to each key. This order does not make a write visible,
@@ -276,7 +276,7 @@ pub(super) fn last_seen(
 }
 
 /// Sorts the graph topologically, and reports a cycle as a violation.
-pub(super) fn toposort(graph: &OpGraph) -> Result<Vec<u32>, EarlyExit> {
+pub(super) fn order_or_cycle(graph: &OpGraph) -> Result<Vec<u32>, EarlyExit> {
     let broken = |cycle| EarlyExit::Broken(Pattern::Cycle(graph.clone(), cycle));
     graph.toposort().map_err(broken)
 }

@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use super::anomaly::{Anomaly, CycleKind};
 use super::graph::{
     BareGraph, Edge, EdgeMask, ON, RT, RW, SO, SccMap, TxnGraph, UW, WR, WW, WalkRule, find_sccs,
-    positions, toposort,
+    positions, stable_order,
 };
 use super::level::Guarantee::*;
 use super::level::{ExtraOrder, Guarantee, Level};
@@ -231,7 +231,7 @@ pub(super) fn shortest(
 /// edges of these `kinds` count, and they must have no cycle.
 pub(super) fn topo_ranks(graph: &TxnGraph, kinds: EdgeMask) -> Vec<u32> {
     let txns: Vec<u32> = (0..graph.transactions).collect();
-    let order = toposort(&txns, &[&graph.outline()], kinds);
+    let order = stable_order(&txns, &[&graph.outline()], kinds);
     positions(&order, graph.vertices() as usize)
 }
 

@@ -146,7 +146,7 @@ impl BareGraph {
 /// Sorts the vertices topologically along the edges of the kinds `along`, and otherwise as in
 /// `txns`. Junctions come as early as they can. Cycles are left out, with all vertices that follow
 /// them. The first graph must have all vertices.
-pub(super) fn toposort(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
+pub(super) fn stable_order(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
     let leads = |vertex: u32| {
         let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
         let links = graphs.flat_map(move |graph| graph.edges_from(vertex).map(|at| graph.link(at)));

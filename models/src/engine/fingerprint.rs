@@ -9,7 +9,7 @@ use std::hash::Hash;
 use crate::definition::bounds::Limit;
 use crate::state::cluster::AnyCluster;
 use crate::state::delta::{CoreDelta, NetworkDelta};
-use crate::state::network::{Lane, Network, set_bits};
+use crate::state::network::{Lane, Network, set_bits_descending};
 use crate::state::shared::{Shared, content_hash, mix_position};
 use crate::steps::action::{Action, NodeOutcome};
 
@@ -78,7 +78,7 @@ impl StateHash {
         let mut rest = match traffic {
             NetworkDelta::Removed(0) => difference.sent,
             NetworkDelta::Removed(gone) => {
-                let gone = set_bits(*gone).map(|slot| state.network.at(slot));
+                let gone = set_bits_descending(*gone).map(|slot| state.network.at(slot));
                 let gone = gone.map(|envelope| salted.hash(MESSAGE, envelope));
                 difference.sent.wrapping_sub(sum(gone))
             }

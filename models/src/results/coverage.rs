@@ -10,7 +10,7 @@ use thread_local::ThreadLocal;
 use crate::checking::events::{EventCounts, MostEvents};
 use crate::definition::bounds::Limit;
 use crate::reductions::unlimited::{NeedsNumbers, TRIAL_DEPTH_MAX};
-use crate::state::network::set_bits;
+use crate::state::network::set_bits_descending;
 use crate::state::read_tracking::Parts;
 use tribunal_histories::named_enum;
 
@@ -240,7 +240,7 @@ impl SearchStats {
     pub(crate) fn count_state(&self, goals: u16) {
         let slot = self.slot();
         slot.judged.fetch_add(1, Ordering::Relaxed);
-        for goal in set_bits(goals.into()) {
+        for goal in set_bits_descending(goals.into()) {
             slot.goals[usize::from(goal)].fetch_add(1, Ordering::Relaxed);
         }
     }

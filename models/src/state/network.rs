@@ -356,7 +356,7 @@ impl Network {
     /// Returns a copy of the network without the slots in the bit set `gone`.
     pub(crate) fn without(&self, gone: u64) -> Self {
         let mut network = self.clone();
-        set_bits(gone).for_each(|slot| network.take(slot));
+        set_bits_descending(gone).for_each(|slot| network.take(slot));
         network
     }
 
@@ -497,7 +497,7 @@ fn lane_slot(nodes: u8, from: NodeId, to: NodeId) -> usize {
 }
 
 /// The slots in a bit set, highest first, so that removing one slot does not renumber the rest.
-pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = u16> {
+pub(crate) fn set_bits_descending(mut set: u64) -> impl Iterator<Item = u16> {
     std::iter::from_fn(move || {
         let slot = set.checked_ilog2()?;
         set ^= 1 << slot;

@@ -2,10 +2,10 @@
 
 use std::str::FromStr;
 
-use crate::named_enum::named_enum;
+use crate::described_enum::described_enum;
 use crate::verdict::parse_name;
 
-named_enum! {
+described_enum! {
     /// An algorithm that finds an order, or proves that there is none. See also [`crate::monitors`].
     pub enum Engine {
         Zones: "zones",

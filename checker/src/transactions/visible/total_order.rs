@@ -7,7 +7,7 @@
 use tribunal_histories::transactions::Transactions;
 
 use super::{INITIAL, KeyRead, VersionIndex};
-use crate::transactions::graph::{BareGraph, EdgeMask, NOWHERE, positions, toposort};
+use crate::transactions::graph::{BareGraph, EdgeMask, NOWHERE, positions, stable_order};
 
 /// A guess of the total order of the transactions.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl TotalOrder {
         graphs: [&BareGraph; 2],
         along: EdgeMask,
     ) -> Option<Self> {
-        let order = toposort(&recorded_order(versions.all), &graphs, along);
+        let order = stable_order(&recorded_order(versions.all), &graphs, along);
         // The sort leaves out the vertices of a cycle.
         if order.len() < graphs[0].vertices() as usize {
             return None;

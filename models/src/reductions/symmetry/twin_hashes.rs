@@ -19,7 +19,7 @@ use crate::erased::opaque::AnyValue;
 use crate::state::cluster::AnyCluster;
 use crate::state::delta::{CoreDelta, NetworkDelta};
 use crate::state::labels::{AnyEnvelope, AnyHistory, AnyNode};
-use crate::state::network::{Network, set_bits};
+use crate::state::network::{Network, set_bits_descending};
 use crate::state::shared::{Shared, content_hash, mix_position};
 use crate::steps::action::Action;
 
@@ -160,7 +160,7 @@ impl TwinHashes<'_> {
 
         match traffic {
             NetworkDelta::Removed(gone) => {
-                for slot in set_bits(*gone) {
+                for slot in set_bits_descending(*gone) {
                     subtract(sums, rows.message(state.network.at(slot)));
                 }
                 for envelope in effect.sent(action) {

@@ -2,7 +2,7 @@
 
 /// Declares such an enum from one table, with `name`, `about` and `Display`. The description is
 /// also the documentation of a variant. A last variant may hold a value with these two methods.
-macro_rules! named_enum {
+macro_rules! described_enum {
     (
         $(#[$attribute:meta])*
         pub enum $type:ident {
@@ -47,4 +47,4 @@ macro_rules! named_enum {
     };
 }
 
-pub(crate) use named_enum;
+pub(crate) use described_enum;
