@@ -10,6 +10,7 @@ use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
 use tribunal_adapter::{quantity, span};
 use tribunal_nemesis::as_typed;
+pub use tribunal_nemesis::schedule::plural;
 
 const SIZES: [(&str, u64); 9] = [
     ("B", 1),
@@ -87,14 +88,6 @@ pub fn with_commas(number: u64) -> String {
     match number {
         0..1000 => number.to_string(),
         _ => format!("{},{:03}", with_commas(number / 1000), number % 1000),
-    }
-}
-
-/// A number with its noun, as in `1 run` and `3 runs`.
-pub fn plural(count: impl Into<u64>, noun: &str) -> String {
-    match count.into() {
-        1 => format!("1 {noun}"),
-        count => format!("{count} {noun}s"),
     }
 }
 

@@ -71,7 +71,7 @@ pub use draw::draw;
 pub use draw::stack::{EdgeOptions, ServiceOptions, StackOptions, draw_stack};
 pub use event::{AwaitedLeader, Precursor, TriggerEvent};
 pub use final_fault::LastFault;
-pub(crate) use options::plural;
+pub use options::plural;
 pub use options::{DrawError, LASTS_MS_MIN, ScheduleOptions};
 pub use overlap::FaultOverlap;
 pub use read::ScheduleError;

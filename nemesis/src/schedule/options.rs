@@ -74,10 +74,12 @@ pub struct ScheduleOptions {
     pub has_other_services: bool,
 }
 
-pub(crate) fn plural(count: u64, noun: &str) -> String {
-    match count {
+/// Returns a number with its noun, as in `1 run` and `3 runs`.
+#[doc(hidden)] // for the program
+pub fn plural(count: impl Into<u64>, noun: &str) -> String {
+    match count.into() {
         1 => format!("1 {noun}"),
-        _ => format!("{count} {noun}s"),
+        count => format!("{count} {noun}s"),
     }
 }
 
