@@ -200,6 +200,7 @@ impl PackedHistory {
     }
 
     /// Returns true if the whole history could be read within a limit on memory.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn fits_whole_into(&self, memory: usize) -> bool {
         self.text_bytes
             .saturating_mul(crate::limits::MEMORY_PER_BYTE)

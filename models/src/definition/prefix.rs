@@ -89,6 +89,7 @@ pub fn end_of<S: ModelSystem>(name: &str, bounds: Bounds) -> Cluster<S> {
 }
 
 /// Builds a prefix for three nodes from lists of steps.
+#[doc(hidden)] // only for programs of earlier releases
 pub fn of_three<S: ModelSystem, const N: usize>(
     name: &'static str,
     about: &'static str,

@@ -331,6 +331,7 @@ impl Generator {
     }
 
     /// Leaves the searches of the rule to another host. Only random mixes remain.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn skip_rule(&mut self) {
         self.queue = MixQueue::default();
     }

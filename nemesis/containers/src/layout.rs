@@ -99,6 +99,7 @@ struct Member<'a> {
 
 /// Returns the time at which an undeclared job finished, given its node's data folder. Only
 /// programs written for 0.2.0 use this; others ask [`Note::Finished`].
+#[doc(hidden)] // only for programs of earlier releases
 pub fn finished_at(data: &Path) -> Option<SystemTime> {
     Note::Finished.written_at(data)
 }

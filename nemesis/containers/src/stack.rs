@@ -303,6 +303,7 @@ pub struct CachedImage {
 
 /// Returns whether the name of a service suggests that it consumes a queue. Only programs written
 /// for 0.3.0 use this.
+#[doc(hidden)] // only for programs of earlier releases
 pub fn is_named_as_worker(name: &str) -> bool {
     ["worker", "consumer", "sidekiq"]
         .iter()

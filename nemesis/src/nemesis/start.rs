@@ -99,6 +99,7 @@ impl Nemesis {
     }
 
     /// Like [`Nemesis::begin`], but returns when every fault is over.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn run_added(&self, fault: ScheduledFault, id: u64) -> BoxFuture<'_, ()> {
         let wait = fault.lasts;
         self.begin(fault, id, wait);

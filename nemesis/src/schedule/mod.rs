@@ -293,6 +293,7 @@ impl Schedule {
     }
 
     /// Returns the first sync or write that a fault waits for, if any fault does.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn waits_for_calls(&self) -> Option<DiskCall> {
         self.faults.iter().find_map(ScheduledFault::waits_for_call)
     }

@@ -192,6 +192,7 @@ impl Manifest {
     }
 
     /// The path of a command's program, which may only depend on the manifest's folder.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn program_of(&self, command: &Command<Template>) -> Result<PathBuf, String> {
         self.command_program(self.says.client_service(), command)
     }

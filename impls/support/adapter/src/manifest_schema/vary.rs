@@ -30,6 +30,7 @@ impl<'de> Deserialize<'de> for OtherValues {
 
 impl ManifestSchema {
     /// Returns whether `[vary]` lists this value of a setting, so that the contract holds with it.
+    #[doc(hidden)] // only for programs of earlier releases
     pub fn is_varied_to(&self, name: &str, value: &str) -> bool {
         let values = self.vary.get(name);
         values.is_some_and(|values| values.0.iter().any(|it| it == value))
