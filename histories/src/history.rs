@@ -203,10 +203,20 @@ impl History {
         &self.asked
     }
 
+    /// Removes all events, and returns them with one source for each.
+    pub(crate) fn take_events(&mut self) -> (Vec<Event>, Vec<Source>) {
+        let events = std::mem::take(&mut self.events);
+        let mut sources = std::mem::take(&mut self.sources);
+
+        // Events that a program has added in memory come from no file.
+        sources.resize(events.len(), Source::default());
+        (events, sources)
+    }
+
     /// Sorts the events by time.
     pub fn order_by_time(&mut self) {
-        let events = std::mem::take(&mut self.events).into_iter();
-        let mut all: Vec<(Event, Source)> = events.zip(self.sources.drain(..)).collect();
+        let (events, sources) = self.take_events();
+        let mut all: Vec<(Event, Source)> = events.into_iter().zip(sources).collect();
         all.sort_by_key(|(event, _)| event.time);
         (self.events, self.sources) = all.into_iter().unzip();
         for (event, index) in self.events.iter_mut().zip(0..) {
@@ -338,7 +348,7 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::{Outcome, Value};
+    use crate::{Kind, Outcome, Value};
 
     const HEADER: &str = r#"{"format":"tribunal-history","version":1,"workload":"register"}"#;
 
@@ -359,6 +369,28 @@ mod tests {
         format!(
             r#"{{"index":{index},"time":0,"process":{process},"type":"{kind}","f":"{f}","value":1}}"#
         )
+    }
+
+    #[test]
+    fn a_history_in_memory_keeps_its_events_when_it_is_reordered_or_split() {
+        let batch = Value::List(vec![Value::from(7)]);
+        let steps = [(0, Kind::Invoke, Value::Null), (1, Kind::Ok, batch)];
+        let events = steps.map(|(index, kind, value)| Event {
+            index,
+            time: index,
+            ..Event::new(Process::Client(0), kind, "dequeue", value)
+        });
+        let history = || History::new(Header::new("register"), events.to_vec());
+
+        let mut sorted = history();
+        sorted.order_by_time();
+        assert_eq!(sorted.events, events);
+
+        let mut split = history();
+        crate::split::split_batches(&mut split).unwrap();
+        assert_eq!(split.events[1].value, Value::from(7));
+
+        assert_eq!(history().in_proved_order(None).unwrap().events, events);
     }
 
     #[test]

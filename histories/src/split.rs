@@ -63,8 +63,7 @@ fn replace(
             return Err(history.malformed_at(begun, expected));
         }
     }
-    let events = std::mem::take(&mut history.events);
-    let sources = std::mem::take(&mut history.sources);
+    let (events, sources) = history.take_events();
     for (at, (event, source)) in events.into_iter().zip(sources).enumerate() {
         for event in replaced.remove(&at).unwrap_or_else(|| vec![event]) {
             let index = history.events.len() as u64;

@@ -17,10 +17,7 @@ impl History {
     /// If invocations and completions do not match.
     pub fn in_proved_order(mut self, favoured: Option<u64>) -> Result<History, HistoryError> {
         let pairs = self.pairs()?;
-        let (events, sources) = (
-            std::mem::take(&mut self.events),
-            std::mem::take(&mut self.sources),
-        );
+        let (events, sources) = self.take_events();
         let mut calls = Vec::from_iter(pairs.iter().zip(0..).map(|(pair, place)| {
             let (begin, end) = (
                 &events[pair.invoked as usize],
