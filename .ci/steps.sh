@@ -148,7 +148,7 @@ step_integrations() {
     cargo test "${profile[@]}" --no-fail-fast --package tribunal --test main -- --ignored "${modules[@]}"
 }
 
-# The commands of the README and of the guide, with their output. Three pages build the program from scratch.
+# The commands of the README and of the guide, with their output. Four pages build the program from scratch.
 step_guide() {
     cargo build "${profile[@]}"
     local skipped=()
