@@ -329,6 +329,11 @@ mod tests {
                 "4 remove 1 ok null; 5 add 1 ok null; 6 read null ok []",
                 "lost: ",
             ),
+            // The first read saw the first add, and does not prove the second.
+            (
+                "4 read null ok [1]; 5 remove 1 ok null; 6 add 1 info null; 2000 read null ok []",
+                "valid",
+            ),
             ("4 add 4 ok null", "no read came after"),
             // Replicas have one second to converge.
             (

@@ -33,11 +33,18 @@ struct ElementOps<'a> {
 
 impl<'a> ElementOps<'a> {
     /// Returns the first add that certainly took effect, and began after all removes had ended.
-    /// Prefers an acknowledged add.
-    fn lasting_add(&self) -> Option<&'a Operation> {
+    /// Prefers an acknowledged add. `is_initial` is true if the set began with the element.
+    fn lasting_add(&self, is_initial: bool) -> Option<&'a Operation> {
+        let is_lasting = |add: &Operation| self.removed.iter().all(|it| is_before(it, add));
+
+        // Any read may be stale. So a read proves an add of unknown outcome only if the element
+        // cannot have come from before a remove.
+        let is_proved_by_read =
+            self.was_seen && !is_initial && self.added.iter().all(|add| is_lasting(add));
+
         let lasting = self.added.iter().copied().filter(|add| {
-            let is_certain = self.was_seen || matches!(add.outcome, Outcome::Ok(_));
-            is_certain && self.removed.iter().all(|remove| is_before(remove, add))
+            let is_certain = is_proved_by_read || matches!(add.outcome, Outcome::Ok(_));
+            is_certain && is_lasting(add)
         });
         lasting.min_by_key(|add| Proof::of(Some(add)))
     }
@@ -146,7 +153,7 @@ impl<'a, 'v> SetHistory<'a, 'v> {
         for (&element, updates) in &elements {
             let is_initial = initial.contains(element);
             let times_added = updates.added.len() + usize::from(is_initial);
-            if let Some(add) = updates.lasting_add() {
+            if let Some(add) = updates.lasting_add(is_initial) {
                 kept.insert(element, Some(add));
             } else if updates.removed.is_empty() && is_initial {
                 kept.insert(element, None);
