@@ -15,7 +15,7 @@ fn main() {
     let calls = [
         call(Write(1), 0, Some((9, Done))),
         call(Read, 1, Some((2, Value(1)))),
-        call(Write(2), 3, None), // nobody knows what became of it
+        call(Write(2), 3, None), // the outcome is unknown
         call(Read, 4, Some((5, Value(0)))),
     ];
     match check_calls(&Register { initial: 0 }, &calls, &Limits::default()) {

@@ -19,7 +19,7 @@
 //! | [`stack`] | LIFO stack, with peeks | values are distinct | O(n log n); see there for peeks |
 //! | [`priority_queue`] | priority queue, with peeks | few values are equal; with peeks, none | O(n log n) |
 //! | [`set`] | set | every add and remove says whether it did something | O(n log n) |
-//! | [`growing_set`] | set that is read whole | nothing is removed | O(n log n) and what is read |
+//! | [`growing_set`] | set that is read whole | nothing is removed | O(n log n) and the size of the reads |
 //! | [`bounds`] | counter of any kind | a returned value is out of bounds; it only refutes | O(n log n) |
 //! | [`counter`] | counter that goes one way | all steps are equal | O(n log n) |
 //! | [`log`] | append-only list that is read whole | always | O(n log n) and what is read |

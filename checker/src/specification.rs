@@ -5,17 +5,17 @@
 //! |---|---|
 //! | [`register`] | read, write, cas; over values of any type |
 //! | [`kv`] | one key of a store: the register, and delete and append |
-//! | [`key_value`] | the same over values as they are recorded |
+//! | [`key_value`] | a key like that of `kv`, over values as they are recorded |
 //! | [`versioned_register`] | a register that counts its writes, as etcd does |
 //! | [`rmw_register`] | a register with read-modify-write operations |
 //! | [`multi_register`] | several registers, read and written by transactions |
 //! | `etcd` | etcd's whole store, for the files of its robustness tests |
 //! | [`log`] | a list that only grows |
-//! | [`set`], [`multiset`] | elements without an order; `elements` has what they share |
+//! | [`set`], [`multiset`] | elements without an order; `elements` has their shared code |
 //! | [`counter`] | add, read |
-//! | [`queue`], [`stack`], [`deque`] | elements in a row; `sequence` has what they share |
+//! | [`queue`], [`stack`], [`deque`] | elements in a row; `sequence` has their shared code |
 //! | [`priority_queue`] | elements of which the largest goes first |
-//! | [`mutex`] | a lock without owners, and one with |
+//! | [`mutex`] | a lock without owners, and a lock with owners |
 //! | [`reentrant_mutex`] | a lock that its holder may take again |
 //! | [`fenced_lock`] | a lock that gives out growing tokens |
 //! | [`lease`] | a lock that may be lost at any time |

@@ -19,7 +19,7 @@
 //! | `visible`, `lost_update` | the rules of visibility, and lost updates |
 //! | `explain` | a cycle in words |
 //! | `order` | the search for an order if the version order is unknown |
-//! | `brute_force` | the same for a few transactions, at any level |
+//! | `brute_force` | that search for a few transactions, at any level |
 //! | `analysis` | the checks of one level after another |
 //! | `certificate` | an order that proves a level, and its independent replay |
 //! | [`anomaly`] | the anomalies, by name |

@@ -23,7 +23,7 @@
 //! | pass | module | makes |
 //! |---|---|---|
 //! | 1 | `rows` | records with named fields, whatever they are written in |
-//! | 2 | `fields` | what each field is: client, operation, key, value, answer, times, id |
+//! | 2 | `fields` | the role of each field: client, operation, key, value, answer, times, id |
 //! | 3 | `pairs` | operations: each begin with its end |
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!

@@ -44,7 +44,7 @@
 //! | `decompress` | decompresses and decodes files |
 //! | [`limits`] | limits on time and memory for reading a file |
 //! | [`generate`] | generates histories with a known verdict, for tests of checkers |
-//! | `strategies` | the same for proptest (feature `strategies`) |
+//! | `strategies` | generates such histories for proptest (feature `strategies`) |
 //!
 //! This crate never checks a history; `tribunal-checker` does.
 

@@ -8,10 +8,10 @@
 //! is prepared in advance in the form that its checker takes. The figure is processor time, the
 //! best of five turns. All verdicts must agree.
 //!
-//! | row | what is timed |
+//! | row | timed work |
 //! |---|---|
 //! | at once | one verdict on the whole history, by us and by stateright |
-//! | by event | the history once more from its first event on, as a model makes it: before each event what judges it is cloned, after each there is a verdict |
+//! | by event | the history again from its first event, as a model builds it: the checker is cloned before each event, and gives a verdict after each |
 //!
 //! A *bar* is the target speed-up. It applies to both rows, each against stateright doing the same
 //! work. The benchmark also reports how all our verdicts together compare with only stateright's

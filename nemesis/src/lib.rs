@@ -30,7 +30,7 @@
 //! | [`mechanisms`] | control of processes, links, packets, clocks and disks |
 //! | [`fault`] | the definition of a fault; `faults/` lists, defines and injects each one |
 //! | `inject` | the steps that all injections share |
-//! | [`schedule`] | the faults of a run with their times and targets, drawn from the seed in advance |
+//! | [`schedule`] | the faults of a run with their times and targets, generated from the seed in advance |
 //! | [`nemesis`] | carries out a schedule |
 //! | [`cluster`] | the interface between a nemesis and a cluster |
 //! | [`report`] | the outcome of a fault, with its evidence |

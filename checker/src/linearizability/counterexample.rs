@@ -6,7 +6,7 @@
 //! | `explain`, `first_refuted` | the shortest prefix without an order |
 //! | `furthest` | its longest partial orders |
 //! | `evidence`, `elements`, `counters` | the few operations that refute it |
-//! | `certificate` | an independent check of these |
+//! | `certificate` | an independent check of that evidence |
 //! | [`witness`], `describe`, `lanes` | the evidence as data, in words and as a picture |
 
 pub(crate) mod certificate;

@@ -3,17 +3,17 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `brute_force` | the definition, carried out |
-//! | `generate` | random histories: right ones, guessed ones, and those that are spoiled |
-//! | `growing` | a list that is written as a whole, or grows |
-//! | `engines` | what each engine says of a history, and whether they agree |
+//! | `brute_force` | the definition of linearizability, executed directly |
+//! | `generate` | random histories: correct ones, ones with guessed responses, and corrupted ones |
+//! | `growing` | the specification of a list that is overwritten or appended to |
+//! | `engines` | runs every engine on a history, and checks that they agree |
 //! | `parallel` | many histories on a few threads |
-//! | `exhaustive` | every small history there is |
-//! | `small` | random histories that brute force can judge |
-//! | `larger` | random histories that it cannot: the engines among themselves |
-//! | `windows` | stretches of random histories, from any state |
-//! | `metamorphic` | what a change of a history does to its verdict |
-//! | `keys` | the same of histories of several keys, as they are recorded |
+//! | `exhaustive` | tests on every small history of one register |
+//! | `small` | tests on random histories that are small enough for brute force |
+//! | `larger` | tests that compare the engines with each other, on larger histories |
+//! | `windows` | tests that compare windows of random histories with brute force |
+//! | `metamorphic` | tests that change a history, and check the effect on its verdict |
+//! | `keys` | metamorphic tests on recorded histories of several keys |
 //!
 //! Tests that take minutes are ignored by default. The crate's README has the command that runs
 //! them.

@@ -9,9 +9,9 @@
 //!
 //! | check | its order | can show |
 //! |---|---|---|
-//! | the usual engines | the guess, which has more | that there is an order |
-//! | [`SessionSearch`] | the proved one | both |
-//! | the usual engines, if that search is stuck | the times, and the session at which it is stuck | that there is none |
+//! | the usual engines | the guessed order, which is stricter | valid |
+//! | [`SessionSearch`] | the proved order | valid or invalid |
+//! | the usual engines, if that search is stuck | the times, and the session at which it is stuck | invalid |
 //!
 //! Unlike an order of intervals, the proved order is not local: each key may have an order, while
 //! all keys together have none. [`joint`] decides that.

@@ -5,7 +5,7 @@
 //! | `insert` | the element, not null | null, true, or the element again |
 //! | `poll` | null | the largest element, which is removed; null if the queue was empty |
 //! | `peek` | null | the largest element; null if the queue is empty |
-//! | `poll-min`, `peek-min` | null | the same for the smallest element |
+//! | `poll-min`, `peek-min` | null | like `poll` and `peek`, for the smallest element |
 //!
 //! Numbers are ordered by size, strings by their bytes, and lists by the first elements that
 //! differ, so an element can be `[priority, name]`. Equal elements may be present several times.

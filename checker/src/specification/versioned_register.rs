@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `read` | null or `[null, null]` | `[version, value]`, with null for an unknown version; null: never written |
 //! | `write` | the value, or `[null, value]` | `[version, value]` with the new version; null, true, or the argument if it is not returned |
-//! | `cas` | `[expected version, value]`: writes if the version matches | the new version, alone or as `[version, value]`; null, true, or the argument; false: another version |
+//! | `cas` | `[expected version, value]`: writes if the version matches | the new version, by itself or as `[version, value]`; null, true, or the argument; false: another version |
 //! | `cas` | `[null, [old, new]]`: writes `new` if the value is `old` | `[version, [old, new]]`, or as above |
 //!
 //! Each successful write and cas raises the version by 1. At first it is 0 with the value null, or

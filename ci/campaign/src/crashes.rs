@@ -10,7 +10,7 @@
 //! | record the workload and its calls | `recording`, `recorded_run` |
 //! | choose the next disk | `targets`, `search`, `recoveries`, `scenario` |
 //! | restart on it, with several clusters at once | `trial`, `jobs` |
-//! | judge the answers | `histories`, `judge`, `excuses`, `confirmation` |
+//! | check the responses | `histories`, `judge`, `excuses`, `confirmation` |
 //! | report the violations, and keep their disks | `case`, `report`, `kept_disk`, `replay` |
 
 mod case;

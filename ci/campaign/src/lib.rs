@@ -18,8 +18,8 @@
 //! | module | does |
 //! |---|---|
 //! | [`run`] | takes the four steps once, or for each round that `fresh` gives it |
-//! | [`steering`] | chooses the runs of a soak from the moments that it has seen |
-//! | [`suspects`], [`replay`], [`shrink`] | bring a failure back, and search for a quicker way to it |
+//! | [`steering`] | chooses the runs of a soak from the trigger points that it has seen |
+//! | [`suspects`], [`replay`], [`shrink`] | reproduce a failure, and search for a quicker way to it |
 //! | [`crashes`] | restarts the nodes on every disk that a crash of a short run could leave |
 //! | [`adapter_check`] | checks the description of a system with a short run |
 //! | [`scripted_cluster`], [`scripted_model`] | lead processes along a path of the model checker |

@@ -8,7 +8,7 @@
 //! ```text
 //!   blind run ──┐                    ┌── the most promising situation, again,
 //!               ├── moments, and ────┤    with faults at its untried moments
-//!   long outage ┘   what led to them └─────────────<── new moments ──┘
+//!   long outage ┘   their leads      └─────────────<── new moments ──┘
 //! ```
 //!
 //! A soak begins with its *opening*, which is the run of `tribunal run`. Unless that run has all
@@ -21,7 +21,7 @@
 //! | blind | random, with the options of a swarm |
 //! | walking | the scenario `walk`, with the usual options and new parameters in each round |
 //! | exploring | one node is unreachable for 1 to 75 s, under up to 10,000 operations a second |
-//! | aimed | repeats what led to rare moments, and injects up to 12 faults there |
+//! | aimed | repeats the leads of rare moments, and injects up to 12 faults there |
 //!
 //! `ROUND` has the order of the runs. The opening gets a third of the soak's time, or a minute. If
 //! a node creates a new kind of file on its return, the ordinary calls that follow are targets too.
@@ -58,8 +58,8 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `sightings` | the moments of a finished run, by what led to them |
-//! | `learning` | adds them to the memory |
+//! | `sightings` | the moments of a finished run, by their leads |
+//! | `learning` | adds these moments to the soak's memory |
 //! | `ranking` | the pairs of moment and fault that are most worth a try |
 //! | `drills` | common moments that need many kills: rollovers, and the syncs of a catch-up |
 //! | `ladder` | outages that grow longer until they show something new |

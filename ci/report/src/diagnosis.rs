@@ -6,10 +6,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `scene`, `timeline` | the operations with their nodes, roles and faults; those of one example |
+//! | `scene`, `timeline` | the operations with their nodes, roles and faults; the operations of one example |
 //! | `register`, `kinds`, `sentences` | the wrong reads of a register, their kinds, and their words |
 //! | `misses` | the causes for which reads may lack a write |
-//! | `examples`, `story` | chooses the example of each kind, and adds what else happened to its key |
+//! | `examples`, `story` | chooses the example of each kind, and adds the other events of its key |
 //! | `durability` | the lost writes that no weaker model excuses |
 //! | `jobs` | the faults that a job has met |
 //! | `lists` | the appends of transactions that were lost or applied twice |

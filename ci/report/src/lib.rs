@@ -5,19 +5,19 @@
 //! | module | holds |
 //! |---|---|
 //! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
-//! | [`counts`], [`note`], [`outages`], [`phase`], [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | its parts |
+//! | [`counts`], [`note`], [`outages`], [`phase`], [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | the parts of that report |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomalies in a refuted history, and a sentence about each |
-//! | [`excerpt`] | the part of a long history that they need |
-//! | [`counterexample`], [`roles`], [`weaker_model`] | their examples, the roles of the nodes in them, and the model that still holds |
+//! | [`excerpt`] | the part of a long history that a diagnosis needs |
+//! | [`counterexample`], [`roles`], [`weaker_model`] | the examples of anomalies, the roles of the nodes in them, and the model that still holds |
 //! | [`circumstances`] | the faults and the log lines around a violation |
-//! | [`trail`], [`fault_words`] | ranks those faults, and puts them into words |
+//! | [`trail`], [`fault_words`] | ranks the faults around a violation, and puts them into words |
 //! | [`node_logs`], [`rare_lines`] | reads the logs with their times, and ranks their lines |
-//! | [`stack_traces`], [`test_cause`] | the tracebacks and panics in them, and the assertion in the output of a test |
+//! | [`stack_traces`], [`test_cause`] | the tracebacks and panics in logs, and the assertion in the output of a test |
 //! | [`hosts`] | the host names that people see next to `n1` |
-//! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one machine, and for CI services |
-//! | [`coverage`] | what the runs of a soak have drawn |
-//! | [`moments`], [`moment_memory`], [`moment_summary`] | the events at nodes that faults are aimed at, what a soak has learnt of them, and its summary |
+//! | [`summary`], [`totals`], [`shard`], [`junit`] | the results of many runs, of one shard, and for CI services |
+//! | [`coverage`] | the random choices of a soak's runs |
+//! | [`moments`], [`moment_memory`], [`moment_summary`] | the trigger points of faults, a soak's knowledge of them, and its summary |
 //! | [`saved`], [`saved_path`], [`witness`] | reports that are read back from JSON |
 //! | [`files`] | the names of the files of a run |
 //! | [`testing`] | values for tests |

@@ -7,8 +7,8 @@
 //! |---|---|
 //! | `args`, `bound_args` | the flags, which no later step sees |
 //! | `model_choice`, `request` | the model, and the stages that the flags ask for |
-//! | `stages` | their order; `seeds`, `searches` and `generated` run them |
-//! | `results`, `verdict` | what they have found, and the table that decides the verdict |
+//! | `stages` | the order of the stages; `seeds`, `searches` and `generated` run them |
+//! | `results`, `verdict` | the results of the stages, and the table that decides the verdict |
 //! | `show`, `summary`, `covered`, `frontier` | the report |
 //! | `shard` | the results of a part, for `merge` |
 

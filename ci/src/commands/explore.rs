@@ -3,8 +3,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `explore.rs` | the flags, and the model that they describe |
-//! | `explore/explored_path.rs` | a path, its states, and what the page shows of them |
-//! | `explore/intro.rs` | what the wrong version does, and where to look for its violation |
+//! | `explore/explored_path.rs` | a path, its states, and their data for the page |
+//! | `explore/intro.rs` | the description of the seeded bug, and hints for finding its violation |
 //! | `explore/saved.rs` | the model and the path in a file |
 //! | `explore/site.rs` | the answers to the page's requests |
 

@@ -3,9 +3,9 @@
 //! | module | holds |
 //! |---|---|
 //! | [`file`], [`variants`] | reading the file; entries with variants |
-//! | [`filter`] | which entries to run |
+//! | [`filter`] | the choice of the entries to run |
 //! | [`runner`] | one entry, with its seeds, retries and time limit |
-//! | [`bug_table`] | in how many seeds a bug was found, and how soon |
+//! | [`bug_table`] | the number of seeds that found a bug, and the time that they took |
 //! | [`shrink`] | the smallest settings that still find a bug |
 //! | [`baseline`] | earlier results, for comparisons and for balanced shards |
 //! | [`restart`] | the results that a shard keeps when it is started again |

@@ -14,21 +14,21 @@
 //! | [`groups`] | the files that form one history |
 //! | [`pipeline`] | the next five steps, for one history |
 //! | [`load`] | a history that is read in one way, with its judge |
-//! | [`check`], [`ties`] | its verdict, also if its times leave the order of some calls open |
-//! | [`questions`], [`candidates`] | what it leaves open, and the loop through the answers |
+//! | [`check`], [`ties`] | the history's verdict, also if its times leave the order of some calls open |
+//! | [`questions`], [`candidates`] | the questions that a file leaves open, and the loop through their answers |
 //! | [`resolution`] | one result of all candidates |
 //! | [`explain`], [`pages`], [`report`] | the diagnosis, the page and the report of that result |
 //! | [`joint`], [`show`] | the joint verdict, files that cannot be read, and the text for the terminal |
-//! | [`initial_values`] | what the keys held at first |
+//! | [`initial_values`] | the initial values of the keys |
 //! | [`infer_spec`] | the specification of a file that does not name one |
-//! | [`jepsen_store`] | the runs in a `store`, and what their folders say |
+//! | [`jepsen_store`] | the runs in a `store`, and the facts in their folders |
 //! | [`outside_accounts`] | transfers that leave a bank |
 //! | [`own`] | models and checkers of the user's own |
 //! | [`transactions`] | files of transactions: the fast reader, sessions without times, own writes, certificates |
 //! | [`registers`] | files of registers, as a stream |
 //! | [`notice`] | a violation that is known before its report |
 //! | [`recorded`] | the verdict of a run, from its folder |
-//! | [`trace`] | the actions of nodes, compared with their machine |
+//! | [`trace`] | the actions of nodes, compared with their state machine |
 //! | [`progress`] | progress and Ctrl-C |
 //!
 //! A *reading* is one way to interpret a file. The flags become a typed `Reading` once. Where a

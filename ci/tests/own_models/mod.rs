@@ -5,7 +5,7 @@
 //! | `histories` | `verify --model` and `--check`, and the Python helper |
 //! | `values` | numbers, words and states on their way to a model |
 //! | `options` | fields of a history that change what an operation does |
-//! | `answers` | runs with an answer of an unexpected kind |
+//! | `answers` | runs with a response of an unexpected kind |
 //! | `campaigns` | the commands that run a system |
 //! | `examples` | the models of etcd and Redis in the manual |
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | [`protocol`] | the lines that are exchanged with a model |
 //! | [`program`] | the processes of a model |
-//! | [`visits`] | the operations that its clients draw |
+//! | [`visits`] | the operations that a model's clients generate |
 //! | [`needed_files`] | the files without which its programs do not run |
 //! | [`kept`] | the copies in the folder of a run |
 //!

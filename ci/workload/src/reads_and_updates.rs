@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | `counter` | adds 1 | a count that is too low: an increment was lost; too high: one was applied twice |
 //! | `set` | adds an element, as in Jepsen's `set` | an acknowledged element is missing: it is lost, or the read is stale |
-//! | `local-reads` | writes a value | what single nodes have; see [`tribunal_checker::local_reads`] |
+//! | `local-reads` | writes a value | the state of single nodes; see [`tribunal_checker::local_reads`] |
 //!
 //! No element is added twice and no value is written twice, so that a read identifies the changes
 //! that it saw.

@@ -2,9 +2,9 @@
 //!
 //! | step | write | read | repair |
 //! |---|---|---|---|
-//! | 1 | ask for the newest version | the same | the same |
-//! | 2 | store the pieces of the next one | fetch pieces | fetch pieces |
-//! | 3 | report that enough nodes have a piece | | store the pieces of the same one |
+//! | 1 | ask for the newest version | as a write does | as a write does |
+//! | 2 | store the pieces of the next version | fetch pieces | fetch pieces |
+//! | 3 | report that enough nodes have a piece | | store the pieces of that version |
 //! | 4 | | | report that enough nodes have a piece |
 //!
 //! A step ends once a quorum has answered. A read also needs enough pieces.

@@ -11,7 +11,7 @@
 //! most one *persist* (a write to disk), before all other outputs.
 //!
 //! ```text
-//!             nobody leads           quorum of promises
+//!               no leader            quorum of promises
 //!   Follower --------------> Preparing ---------------> Leader
 //!      ^                         |                        |
 //!      |_________ higher ballot _|________________________|

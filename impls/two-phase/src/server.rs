@@ -9,7 +9,7 @@
 //! | `["w", key, value]` | writes a number |
 //! | `["append", key, value]` | appends a number to a list |
 //! | `["add", key, amount]` | adds to a number |
-//! | `["add", key, amount, least]` | the same, unless the sum would be less than `least` |
+//! | `["add", key, amount, least]` | adds, unless the sum would be less than `least` |
 //!
 //! The field `seen` of the reply has an entry for each operation: the value for a read, `null` if
 //! there is none, and `null` for all others. If a transaction was aborted because of the data or

@@ -3,9 +3,9 @@
 //! ```text
 //!   leader                                   follower
 //!      | -- TRUNC, or SNAP; then DIFF ------> |  gathers, changes nothing
-//!      | -- NEWLEADER(e) -------------------> |  takes all over: one fact
+//!      | -- NEWLEADER(e) -------------------> |  adopts all in one persist
 //!      | <----------------- ACK-NEWLEADER --- |
-//!      | -- UPTODATE(committed) ------------> |  once a quorum has
+//!      | -- UPTODATE(committed) ------------> |  after a quorum of acks
 //! ```
 //!
 //! Transactions that only the follower has were never committed: a quorum with them would have

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `cluster` | `settles-late`, `check-quorum`, `observers N`, `counter-max N`, `batch N`, `chunk N`, `compact-after N KEEP`, `sessions N`, `bug NAME`; the last nodes are the observers |
 //! | `timeout` | `election`, `settle`, `heartbeat`, `quorum` |
-//! | `request` | `register`, `write KEY VALUE`, `cas KEY OLD NEW`, `read KEY` by a transaction; `local KEY [EPOCH.COUNTER]` reads what the node has, if that is not before what the client has seen; as an operator does, `compact` |
+//! | `request` | `register`, `write KEY VALUE`, `cas KEY OLD NEW`, `read KEY` by a transaction; `local KEY [EPOCH.COUNTER]` reads the node's own copy, unless the client has seen a later state; as an operator does, `compact` |
 //!
 //! `show` prints a node's role, its epoch, the epoch that it has promised and to whom, its history
 //! and how much of that is on disk, the transactions that it knows to be committed, and the state

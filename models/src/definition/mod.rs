@@ -6,7 +6,7 @@
 //! | [`card`] | a node as `explore` draws it |
 //! | [`features`] | the things that generated searches combine |
 //! | [`low_limits`] | a replicated store whose thresholds are turned down |
-//! | [`object`] | the object that clients use, which judges their history |
+//! | [`object`] | the object that clients use, which checks their history |
 //! | [`prefix`] | scripted paths to interesting starting states |
 //! | [`register`] | shared parts of systems that replicate the store |
 //! | [`system`] | the part of a model that differs from system to system |

@@ -3,8 +3,8 @@
 //! | part | content |
 //! |---|---|
 //! | a line | the version of the format |
-//! | asked | the options of the search, and the program that wrote the file |
-//! | kept | counters, and the waiting states, by the fingerprints that lead to them |
+//! | options | the options of the search, and the program that wrote the file |
+//! | progress | counters, and the waiting states, by the fingerprints that lead to them |
 //! | fingerprints | of all visited states; none if no state waits |
 //!
 //! A new file replaces the old one only when it is complete.

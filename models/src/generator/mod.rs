@@ -53,7 +53,7 @@
 //! | `mix.rs` | a base with features |
 //! | `directions.rs` | the features that a mix may get, and its price |
 //! | `sizes.rs` | the expected size of a wider search |
-//! | `queue.rs` | whose turn it is |
+//! | `queue.rs` | the queue of mixes that wait for their turn |
 //! | `pairs.rs` | the features that have met |
 //! | `unlimited.rs` | any number of duplicates or crashes |
 //!

@@ -45,7 +45,7 @@
 //! | `images.rs` | the images that were learnt |
 //! | `compare.rs` | the comparisons with the twins |
 //! | `twin_hashes.rs` | the fingerprint of a set of twins |
-//! | `probe.rs` | when to try it, and which nodes are alike |
+//! | `probe.rs` | decides when to try symmetry, and finds the nodes that are alike |
 
 mod compare;
 mod images;

@@ -10,12 +10,12 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `swarm.rs`, `features.rs` | the conditions that a seed draws |
+//! | `swarm.rs`, `features.rs` | the conditions that a seed chooses |
 //! | `seed.rs` | one seed: a safety phase, then a liveness phase |
-//! | `liveness/` | what must happen once all faults have ended |
+//! | `liveness/` | the progress that is required once all faults have ended |
 //! | `phase.rs`, `event_queue.rs` | events and their times |
 //! | `faults.rs`, `lost_folders.rs`, `clients.rs`, `repeats.rs` | faults and requests |
-//! | `choices.rs` | whether a drawn step is possible |
+//! | `choices.rs` | checks that a chosen step is possible |
 //! | `world.rs`, `step_judge.rs` | the cluster, one step after the other, and its judgement |
 //! | `shorten.rs`, `similar.rs`, `fewer_nodes.rs` | shorter paths to a violation |
 //! | `seeds.rs` | many seeds on many threads |

@@ -5,7 +5,7 @@
 //! | a message arrives or is lost | after a random delay |
 //! | a timer expires | after its span, with jitter; setting it again replaces that |
 //! | a persist completes | after a random delay of the disk, several together |
-//! | a client or an operator sends a request, a fault strikes | at random intervals |
+//! | a client or an operator sends a request, a fault begins | at random intervals |
 //! | a clock ticks | at roughly equal intervals, within the drift |
 
 use std::collections::BTreeSet;

@@ -8,9 +8,9 @@
 //! states:
 //!
 //! ```text
-//!   Rising --receiver told up--> Up --break, peer crashes--> Broken
+//!   Rising --receiver sees up--> Up --break, peer crashes--> Broken
 //!      ^                          |                             |
-//!      |                     own crash                 receiver told down
+//!      |                     own crash                 receiver sees down
 //!      |                          v                             |
 //!      +---both lanes are down--- Down <------------------------+
 //! ```
@@ -429,7 +429,7 @@ impl Network {
     pub(crate) fn crash(&mut self, node: NodeId) {
         let Network::Lanes { nodes, .. } = self else {
             // Only sessions are affected by a crash.
-            return; // Messages in a bag do not know.
+            return;
         };
         for peer in (1..=*nodes).map(NodeId).filter(|peer| *peer != node) {
             // The restarted node knows of no session. Its peer learns of the break later.

@@ -3,17 +3,17 @@
 //! [`AnyModel`] is compiled once and calls the system through [`DynSystem`]. [`Model`] is a typed
 //! wrapper.
 //!
-//! | file | content |
+//! | file below `src/` | content |
 //! |---|---|
-//! | `dyn_system.rs`, `typed.rs` | the system behind traits, and their implementation |
-//! | `boot.rs` | the first state |
-//! | `enabled.rs` | the actions that a state enables |
-//! | `react.rs` | the reactions of nodes |
-//! | `next_state.rs`, `delta.rs` | the successor state |
-//! | `observe.rs` | updates of the ghost and of the clients' history |
-//! | `judge.rs` | the judgement of a state |
-//! | `recovery.rs` | the search for a recovery path |
-//! | `memo.rs` | the cache |
+//! | `erased/dyn_system.rs`, `erased/typed.rs` | the system behind traits, and their implementation |
+//! | `steps/boot.rs` | the first state |
+//! | `steps/enabled.rs` | the actions that a state enables |
+//! | `steps/react.rs` | the reactions of nodes |
+//! | `steps/next_state.rs`, `state/delta.rs` | the successor state |
+//! | `steps/observe.rs` | updates of the ghost and of the clients' history |
+//! | `checking/judge.rs` | the judgement of a state |
+//! | `checking/recovery.rs` | the search for a recovery path |
+//! | `state/memo.rs` | the cache |
 //!
 //! stateright sees a single property. With several, it would replace the path to one violation by a
 //! longer path to another. The last state of the path shows which property is violated.

@@ -2,7 +2,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`schema`] | the JSON that it prints |
+//! | [`schema`] | the JSON that Compose prints |
 //! | [`keys`] | the keys that are refused, or have no effect |
 //! | [`builds`] | decides which images must be built again |
 

@@ -12,7 +12,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `bundle`, `specification`, `user`, `cgroup_files` | what the runtime gets |
+//! | `bundle`, `specification`, `user`, `cgroup_files` | the files that the runtime gets |
 //! | `harness_files` | the files and variables of the harness in a container |
 //! | `container`, `signals` | the running container |
 //! | `resolver` | the name server |

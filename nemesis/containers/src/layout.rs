@@ -1,11 +1,11 @@
 //! The layout of one run's containers: their disks, their names and their ports.
 //!
 //! ```text
-//!   nodes/db/data/overlay-layers/root/   what the container has changed in its image
-//!   nodes/db/data/overlay-layers/NAME/   the same for a bind mount
+//!   nodes/db/data/overlay-layers/root/   the container's changes to its image
+//!   nodes/db/data/overlay-layers/NAME/   its changes to a bind mount
 //!   nodes/db/data/volumes/NAME/          a volume
 //!   nodes/db/container/                  the files of the launcher, until the run ends
-//!   shared/                              what several nodes mount, and so is the disk of none
+//!   shared/                              folders that several nodes mount; they are no node's disk
 //! ```
 
 mod host_view;

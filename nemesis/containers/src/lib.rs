@@ -48,7 +48,7 @@
 //! | [`tools`] | finds Docker, Compose and a runtime |
 //! | `compose` | asks Compose for its project, and lets it build and pull |
 //! | `images` | asks Docker for images, and keeps their files in a cache |
-//! | `resolve` | makes a stack of both |
+//! | `resolve` | makes a stack of the project and its images |
 //! | `launcher` | the process of a node, which starts its container and serves it |
 //! | `disks` | creates volumes and overlays |
 //! | `session` | the user namespace of a command, and the clean-up after it |

@@ -3,8 +3,8 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `service` | one service: what its file says, and else what its image says |
-//! | `process`, `mounts`, `network` | its parts |
+//! | `service` | one service, from its Compose file, with its image's values as defaults |
+//! | `process`, `mounts`, `network` | the parts of a service |
 
 mod mounts;
 mod network;

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   this process ── resolves the stack, then gets the ids of the images' users
-//!     ├─ janitor ── outlives it, and cleans up the runs that it is told of
+//!     ├─ janitor ── outlives it, and cleans up the runs that are reported to it
 //!     └─ the same program in its own namespaces ── inherits the stack, and the janitor's pipe
 //! ```
 

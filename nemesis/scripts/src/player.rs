@@ -2,10 +2,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `faults` | starts and heals faults, and knows who is away |
+//! | `faults` | starts and heals faults, and tracks the absent nodes |
 //! | `waits` | `await` |
 //! | `operator` | `run`, `expect`, `maintenance` and `start` |
-//! | `stage` | all that these need of a cluster |
+//! | `stage` | the interface to a cluster that these modules need |
 //!
 //! Invariants:
 //!

@@ -7,8 +7,8 @@
 //! | module | holds |
 //! |---|---|
 //! | `layout` | the services and edges of a system, with the faults that each may get |
-//! | `attempt`, `writer` | a scenario at one place, and what it knows when it writes its steps |
-//! | `pass` | the order of their turns |
+//! | `attempt`, `writer` | a scenario at one place, and the facts from which it writes its steps |
+//! | `pass` | the order of the scenarios' turns |
 //! | `substitutes` | the faults that take the place of those that a contract forbids |
 //! | the others | one scenario each |
 

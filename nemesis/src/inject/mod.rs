@@ -3,7 +3,7 @@
 //! ```text
 //!   claim its nodes ──> begin ── install ── evidence ──┐
 //!         |                                        its time
-//!         '-- nobody to hit: skipped, and why          │
+//!         '-- no target: skipped with a reason         │
 //!                            end <── verify ── heal <──┘
 //! ```
 //!

@@ -9,7 +9,7 @@
 //! | `moment` | waits for a call on files, or a line of a log |
 //! | `roles` | finds the node with a role |
 //! | `start` | starts one fault, or those of a schedule |
-//! | `takeover` | lets a fault at its moment take a node that is still starting |
+//! | `takeover` | lets a fault at its trigger point take a node that is still starting |
 //! | `trigger` | waits for the event of a fault |
 //!
 //! Every fault is a separate task, so a slow heal does not delay other faults. A fault on processes

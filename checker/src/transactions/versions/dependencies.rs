@@ -4,7 +4,7 @@
 //!
 //! ```text
 //! T1 --ww--> T2    T2 wrote the next version
-//! T1 --wr--> T3    T3 read the version of T1, and likewise T4 that of T2
+//! T1 --wr--> T3    T3 read the version of T1, and T4 read the version of T2
 //! T3 --rw--> T2    T3 missed the next version
 //! ```
 

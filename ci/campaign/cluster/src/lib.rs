@@ -6,13 +6,13 @@
 //! | module | holds |
 //! |---|---|
 //! | [`start`], [`running`] | a cluster with all that its nodes need |
-//! | [`lifecycle`] | starts, probes, restarts and stops them |
-//! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | what it needs of this machine |
+//! | [`lifecycle`] | starts, probes, restarts and stops the nodes |
+//! | [`purpose`], [`net_choice`], [`net`], [`fd_limit`] | the resources that a cluster needs of this host |
 //! | [`containers`], [`port_forward`] | the disks of containers, and ports that lead to nodes |
-//! | [`live`] | its nodes, as the nemesis and the conductor control them |
+//! | [`live`] | the nodes, as the nemesis and the conductor control them |
 //! | [`commands`], [`maintenance`] | the commands of nodes and of an operator |
-//! | [`run_state`], [`workers`], [`probes`] | its clients: recorded operations, and others |
-//! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | what they do around faults, and with large values |
+//! | [`run_state`], [`workers`], [`probes`] | the clients, with their recorded and unrecorded operations |
+//! | [`client_gate`], [`quiet_period`], [`damage_reads`], [`padded_client`] | the behaviour of clients around faults, and with large values |
 //! | [`outputs`] | the logs and assertions that programs write |
 //! | [`cpu`], [`tested_program`] | the nodes' processor time, and their program |
 //! | [`progress`] | the line that shows how far a run is |

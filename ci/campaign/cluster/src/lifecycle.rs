@@ -2,7 +2,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`order`] | starts the services side by side, each after those on which it depends |
+//! | [`order`] | starts the services concurrently, each after those on which it depends |
 //! | [`readiness`] | waits until the whole cluster serves, at first and after a fault |
 //! | `start_watch`, `fixed_ports` | find out why a start does not end |
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |

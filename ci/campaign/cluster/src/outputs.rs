@@ -4,11 +4,10 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`findings`] | the assertions so far |
-//! | [`awaited_line`] | waits for the line at which a fault is aimed |
+//! | [`awaited_line`] | waits for the line that triggers a fault |
 //! | `log_growth` | notes when the lines of logs were written |
 //! | `logs` | compares the lines of logs with the manifest's patterns |
-//! | `protocol` | takes terms, votes and decisions from them |
+//! | `protocol` | takes terms, votes and decisions from log lines |
 //! | [`rotation`] | follows the files of a node's logs |
 //! | `sdk_files` | collects the files of the SDKs before another process can truncate them |
 //! | `shared_logs` | the files that several nodes name as their logs |

@@ -14,11 +14,11 @@
 //! | module | holds |
 //! |---|---|
 //! | [`pressure`], [`edges`], [`load`], [`rounds`], [`scenarios`], [`overtime`], [`minority_loss`], [`shard_writes`] | the phases until everything is healed |
-//! | [`on_demand`] | in their place, for `tribunal up`: faults that the user asks for |
-//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`], [`own_ends`] | the phases after that |
+//! | [`on_demand`] | replaces these phases in `tribunal up`: faults that the user asks for |
+//! | [`after_heal`], [`convergence`], [`final_reads`], [`settling`], [`extra_time`], [`digests`], [`printed_states`], [`own_ends`] | the phases after the heal |
 //! | [`control`] | the same clients on a fresh system, if they may be to blame |
 //! | [`own_tests`], [`jobs`] | the user's tests, and the wait for jobs, in all phases |
-//! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`] | what is watched meanwhile |
+//! | [`recovery`], [`idle_followers`], [`leaders`], [`shares`], [`in_doubt`], [`flood`], [`machine`] | the observers that run during these phases |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 #![cfg(unix)]

@@ -9,7 +9,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`socket`], [`messages`] | both ends of the socket, and what passes through it |
+//! | [`socket`], [`messages`] | both ends of the socket, and its messages |
 //! | [`session`] | answers the requests |
 //! | [`ordered_faults`] | the faults so far |
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   without faults         load                          after the heal
-//!   first_                 command, the drivers,         command once more; `finally`;
+//!   first_                 command, the drivers,         command again; `finally`;
 //!   a trial of the others  anytime_                      one finally_ or eventually_
 //! ```
 

@@ -3,14 +3,14 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `supply` | the order in which a load gets its scripts from the next four |
+//! | `supply` | the order in which a load gets its scripts from the modules of the next row |
 //! | `generated`, `listed`, `timed`, `make_up` | the usual scenarios; the scripts of a file, of a schedule, and for faults that tested too little |
-//! | `casting` | what a generated script gets to know |
+//! | `casting` | the facts about the run that a generated script gets |
 //! | `stage` | the load as the player sees it |
 //! | `operator`, `step_process`, `log_watch` | the commands, starts and log lines of a script |
 //! | `failover`, `leader_claims` | the wait until other nodes have taken over |
 //! | `ballast`, `catch_up` | the writes that make a system large, and the wait for replicas |
-//! | `time_budget`, `failover_limits` | which attempts there is time for, and how long they wait |
+//! | `time_budget`, `failover_limits` | the attempts that fit into the time, and the limits of their waits |
 //! | `journal`, `tally`, `summary_line` | the scripts and faults as they were played, and the result of each scenario |
 
 mod ballast;

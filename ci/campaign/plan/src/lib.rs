@@ -7,14 +7,14 @@
 //! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
 //! | [`wider_contract`], `limits` | the promises and the time limits that a campaign file adds |
-//! | [`variety`] | sizes, pressure and maintenance: their defaults, and where they cannot be |
-//! | [`contract`], [`roles`], [`support`] | what a system promises and can do; all else is refused |
+//! | [`variety`] | the defaults of sizes, pressure and maintenance, and the runs that cannot have them |
+//! | [`contract`], [`roles`], [`support`] | the promises and abilities of a system; all else is refused |
 //! | [`scenarios`] | the shape of a system for generated scripts, and the scripts of a file |
 //! | [`schedule`], [`test_plan`] | the random faults of a run or those of a file, and the commands of the user's tests |
 //! | `fault_order` | one fault that the user asks for during a run |
-//! | [`edges`], [`places`] | among several services: who connects to whom, and where faults go |
-//! | [`swarm`] | the options that each run of a soak draws |
-//! | [`folder`], `file`, `file_version`, `checkout` | a run's folder, the campaign file in it, and the version and the paths in that |
+//! | [`edges`], [`places`] | the connections between several services, and the places of faults |
+//! | [`swarm`] | the options that each run of a soak chooses at random |
+//! | [`folder`], `file`, `file_version`, `checkout` | a run's folder, the campaign file in it, and that file's version and paths |
 //! | [`testing`] | plans for tests |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]

@@ -8,7 +8,7 @@
 //! | `promises` | the check of a script against the contract |
 //! | `scope` | the runs that have only random faults |
 //! | `tables` | scenarios in a campaign file |
-//! | `validation` | the check of their steps against the system |
+//! | `validation` | the check of a scenario's steps against the system |
 
 mod layout;
 mod operator;

@@ -17,7 +17,7 @@
 //! | [`control`] | the same clients on a fresh system without faults |
 //! | [`findings`] | the assertions in logs and from SDKs |
 //! | [`claims`] | the terms, votes and decisions that nodes have logged |
-//! | [`machine`] | the time that this machine withheld |
+//! | [`machine`] | the time that this host withheld |
 //! | [`live_check`] | the one way in which a run asks a checker |
 //! | [`testing`] | values for tests |
 

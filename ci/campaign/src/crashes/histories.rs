@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! recorded:  write 1 → ok,  write 2 … crash … → ok,  write 3 → ok
-//! judged:    write 1 → ok,  write 2 stays open,      read → 1
+//! checked:   write 1 → ok,  write 2 stays open,      read → 1
 //! ```
 //!
 //! The read may return 1 or 2, because the crash came before the second response. Nil would be a

@@ -5,7 +5,7 @@
 //! | `card.js` | the picture of a node |
 //! | `cluster.js` | the nodes and the messages, with their buttons |
 //! | `slots.js` | keeps buttons where they are |
-//! | `intro.js` | what the wrong version does, and what to try |
+//! | `intro.js` | the description of the seeded bug, and suggestions for steps to try |
 //! | `page.*` | the page, its path and its searches |
 
 use serde_json::Value as Json;

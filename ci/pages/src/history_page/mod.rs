@@ -5,12 +5,12 @@
 //! | [`data`], [`faults`], [`labels`] | the data: operations, faults as spans, short texts |
 //! | [`subject`] | the violation that is drawn |
 //! | `boxes.*` | transactions, and the cycle that they form |
-//! | `sequence.js` | the same in the order of time, with the faults between them |
+//! | `sequence.js` | the transactions in the order of time, with the faults between them |
 //! | `page.*` | a register or another object without a valid order |
 //! | `model.js` | the joined data: ranks of events, positions of steps |
 //! | `view.js` | the visible part, and its layout |
 //! | `timeline.js`, `overview.js` | the lanes, and the strip above them |
-//! | `panel.js` | the texts around them |
+//! | `panel.js` | the texts around the lanes |
 //! | `controls.js` | pointer, keys and buttons; starts everything |
 
 mod data;

@@ -5,7 +5,7 @@
 //! | file | holds |
 //! |---|---|
 //! | [`data`] | the data for the plots, from the history |
-//! | [`logs`] | the nodes' logs around a violation, each alone and merged |
+//! | [`logs`] | the nodes' logs around a violation, separate and merged |
 //! | [`terminal`] | rate, latency and faults as lines of block characters |
 //! | [`partial`] | a run without a verdict |
 //! | `run.*` | the page |

@@ -2,7 +2,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`args`] | the flags of all of them |
+//! | [`args`] | the flags of all these commands |
 //! | [`run`] | `run`, `soak` and `replay` |
 //! | [`mod@replay`] | the runs of `replay` for a failure, and its answer |
 //! | [`single`], [`series`] | one run with its pages; seed after seed |

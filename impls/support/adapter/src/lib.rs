@@ -47,8 +47,8 @@
 //! | [`manifest_system`] | implements the traits for the system of a manifest |
 //! | [`command`] | runs commands that control a node |
 //! | [`driver`] | runs a driver: a client program that exchanges lines of JSON |
-//! | [`model_process`] | runs a model: a program that says what a correct system answers |
-//! | [`own_checker`] | runs a command that judges a history |
+//! | [`model_process`] | runs a model: a program that gives the responses of a correct system |
+//! | [`own_checker`] | runs a command that checks a history |
 //! | [`antithesis`] | reads the assertions that programs make with Antithesis's SDKs |
 //! | `start_limit` | the time that a driver or a model has for its start |
 //! | `python_helpers` | the modules that these programs can import |
@@ -56,7 +56,7 @@
 //! | [`fd_exhaustion`] | detects whether the harness ran out of open files |
 //! | [`log_files`] | finds the files of a log, also after a rotation |
 //! | [`log_index`] | the sizes of a log over time, which give each line a time |
-//! | [`log_kinds`] | tells the kinds of line in a log apart |
+//! | [`log_kinds`] | distinguishes the kinds of line in a log |
 //! | [`log_tail`] | the end of a log, including the line with the cause |
 //! | [`log_times`] | reads the time of a line of a log |
 //! | [`process_group`] | protects programs from Ctrl-C at the harness's terminal |

@@ -10,11 +10,11 @@
 //! | `{host@n2}`, `{data@n2}`, … | its other placeholders |
 //! | `{peers}` | all nodes, `n1=ADDRESS,n2=ADDRESS` |
 //! | `{peers:…}` | the text after the colon, once for each node, separated by commas |
-//! | `{others:…}` | the same for all nodes except this one |
+//! | `{others:…}` | like `{peers:…}`, for all nodes except this one |
 //! | `{lines:…}` | the text after the colon, once for each node, on separate lines |
 //! | `{peers(;):…}` | a list with the separator in parentheses |
 //! | `{split:…}` | as a whole argument: one argument for each word after the colon |
-//! | `{peers@etcd}`, `{peers@etcd:…}`, `{lines@etcd:…}` | the same for the nodes of another service |
+//! | `{peers@etcd}`, `{peers@etcd:…}`, `{lines@etcd:…}` | these lists for the nodes of another service |
 //! | `{address@db}` | the address of the first node of a service |
 //! | `{data}` | its data folder |
 //! | `{folder}` | its working directory, which has its files |

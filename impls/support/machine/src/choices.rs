@@ -7,9 +7,9 @@
 //!
 //! | host | answers |
 //! |---|---|
-//! | a search, a simulation | those of the path; at the first [open](OpenChoice) one, it undoes the call |
-//! | a server | random ones, which its trace records |
-//! | a replay | those of the trace or the script |
+//! | a search, a simulation | the answers of the path; at the first [open](OpenChoice) choice, the host undoes the call |
+//! | a server | random answers, which its trace records |
+//! | a replay | the answers of the trace or the script |
 
 #![expect(
     clippy::disallowed_types,

@@ -58,7 +58,7 @@
 //! | thing | on a server | in a search | in a simulation |
 //! |---|---|---|---|
 //! | the network | TCP, with the faults of a run | every loss, copy and order that the [`Channel`] allows | random losses, copies and orders |
-//! | reliable links after a crash | lose what was meant for, or sent by, the process that has ended | may lose any message from or to that node | the same, at random |
+//! | reliable links after a crash | lose the messages to and from the process that has ended | may lose any message from or to that node | may lose those messages, at random |
 //! | a free [choice](crate::choices) | is random | takes each case | is random |
 //! | timers | expire after the length of their [`Span`] | expire at any time | have random lengths, and can be late |
 //! | a persist | is durable after an fsync | is durable at once, or in a later step | takes a random time |

@@ -63,9 +63,9 @@
 //! | item | holds |
 //! |---|---|
 //! | [`Protocol`] | the trait that you implement |
-//! | [`Host`] | the actions of a node: send, answer, save, set a timer, choose freely; also what can go wrong with each |
+//! | [`Host`] | the actions of a node: send, answer, save, set a timer, choose freely; also the ways in which each can fail |
 //! | [`Property`], [`Cluster`], [`Goal`] | invariants and liveness properties, and the state that they read |
-//! | [`Assumption`] | what the protocol takes for granted, such as reliable links |
+//! | [`Assumption`] | a condition that the protocol relies on, such as reliable links |
 //! | [`Object`], [`objects`] | the service that clients use, such as a register |
 //! | [`Disk`], [`LastValue`], [`Log`], [`Bulk`] | the data that survives a crash, and data that can be damaged |
 //! | [`Subprotocol`], [`Embeds`], [`Replicated`] | a protocol inside another one; an object with a copy on every node |

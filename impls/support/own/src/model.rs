@@ -121,7 +121,7 @@ pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 /// |---|---|
 /// | an invariant of the cluster | [`Property::always`] |
 /// | a rule for one node's state before and after a step | [`Property::of_steps`] |
-/// | what holds once faults and requests have stopped | [`Property::in_the_end`] |
+/// | a condition that holds once faults and requests have stopped | [`Property::in_the_end`] |
 /// | other liveness | [`Property::new`] with [`Check::Recoverable`] |
 ///
 /// List your properties in [`Protocol::properties`]. If a property matters only in some situation,

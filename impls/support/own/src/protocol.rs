@@ -51,7 +51,7 @@ pub type ReturnOf<P> = <<P as Protocol>::Object as Object>::Return;
 /// | [`Self::survives_partial_partitions`] | whether a majority also serves in a partial partition | no |
 /// | [`Self::must_answer`] | whether the core must respond to every request | if it must progress |
 /// | [`Self::must_keep_leader`] | whether a leader must go on leading | if the core must progress |
-/// | [`Self::left_behind`] | what is still missing in the end | nothing is missing |
+/// | [`Self::left_behind`] | the work that is still missing in the end | nothing is missing |
 /// | [`Self::longest_wait`] | how many ticks a correct node may wait | 0 |
 /// | [`Self::may_wait`] | whether clients may wait forever in a state | no |
 /// | [`Self::growth`] | which data may grow with finished operations | data that survives a restart |

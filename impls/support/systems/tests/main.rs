@@ -3,9 +3,9 @@
 //!
 //! | module | tests |
 //! |---|---|
-//! | `hosts` | what a protocol observes in a search, in seeds and on a server |
+//! | `hosts` | the observations of a protocol in a search, in seeds and on a server |
 //! | `models` | the model checker and the simulator, and the model of each system |
-//! | `scripts` | the machine of each system, step by step |
+//! | `scripts` | the state machine of each system, step by step |
 //! | `old_journals`, `old_traces`, `trace_lines` | the journals and traces that nodes leave |
 
 #[cfg(unix)]

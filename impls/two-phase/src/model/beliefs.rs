@@ -1,6 +1,6 @@
 //! Properties that compare a node's beliefs about another node with what that node has done.
 //!
-//! | belief | if the other node restarts | if its message is late |
+//! | belief about the other node | if the other node restarts | if its message is late |
 //! |---|---|---|
 //! | it has executed, with these results | it votes no on that execution | names its execution |
 //! | it has voted yes | stays, because it is durable | names its transaction |

@@ -1,8 +1,8 @@
 //! Properties that compare a node's beliefs about another node with what that node has done.
 //!
-//! | belief | if the other node restarts | if its message is late |
+//! | belief about the other node | if the other node restarts | if its message is late |
 //! |---|---|---|
-//! | its vote, and whom it follows | dropped with the session | a vote counts only in its round |
+//! | its vote, and the leader that it follows | dropped with the session | a vote counts only in its round |
 //! | the history of a candidate | was durable before the vote | discovery compares it again |
 //! | its accepted epoch, in FOLLOWERINFO | dropped with the session | can only have risen |
 //! | its promise | stays, because it is durable | precedes its next FOLLOWERINFO |

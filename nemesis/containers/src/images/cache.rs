@@ -5,7 +5,7 @@
 //!     images/lock             locked while an image is added or removed
 //!     images/KEY/root/        the files
 //!     images/KEY/image.json   written last; its time is that of the last use, which also locks it
-//!     builds/                 what each image was built from
+//!     builds/                 the sources of each built image
 //! ```
 //!
 //! The files belong to the image's user ids, so only a helper process with those ids can add or

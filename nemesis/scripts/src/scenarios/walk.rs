@@ -18,9 +18,9 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `gait` | the parameters that each round draws |
+//! | `gait` | the parameters that each round chooses at random |
 //! | `walker` | the steps of the moves |
-//! | `choices`, `absence` | their nodes and faults, and the room that the contract has for these |
+//! | `choices`, `absence` | the nodes and faults of the moves, and the contract's room for them |
 
 mod absence;
 mod choices;

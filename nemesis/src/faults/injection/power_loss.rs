@@ -2,7 +2,7 @@
 //! not synced.
 //!
 //! ```text
-//!   watch the syncs ──> the n-th begins ── kill ── take what was not synced ── restart
+//!   watch the syncs ──> the n-th begins ── kill ── drop the unsynced writes ── restart
 //!                  '──> half of the time is over ──^
 //! ```
 

@@ -7,7 +7,7 @@
 //!
 //! ```text
 //!   harness ── set ──> page <── how far off? ── library <── what time is it? ── node
-//!           <── seen ──     <── told, moved ──
+//!           <─ counts ─     <── reads, skewed ─
 //! ```
 //!
 //! | file | holds |

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   this process ── waits, passes signals on
-//!     └─ init      ── process 1 inside: reaps what servers leave behind
+//!     └─ init      ── process 1 inside: reaps the orphans of servers
 //!          └─ the same program, with the same arguments
 //! ```
 //!

@@ -2,7 +2,7 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `supervisor` | controls the nodes on this machine |
+//! | `supervisor` | controls the nodes on this host |
 //! | `remote` | controls nodes that run elsewhere, with commands |
 //! | `runner` | runs commands that end by themselves, such as tests |
 //! | `spawn` | the thread that starts all nodes |
@@ -10,7 +10,7 @@
 //! | `child` | one process: its wait status, and signals that cannot hit another process |
 //! | `wait` | reads a wait status |
 //! | `inspect` | finds all processes and threads of a node, and sends them signals |
-//! | `listeners` | the addresses at which they listen |
+//! | `listeners` | the addresses at which a node's processes listen |
 //! | `mark` | an environment variable that identifies the processes of a node |
 //! | `guardian` | kills all remaining processes if the harness is killed |
 //!

@@ -21,8 +21,8 @@
 //! | module | holds |
 //! |---|---|
 //! | [`device`] | network devices |
-//! | `forward` | the thread, and the state of the links |
-//! | `rules` | decides what happens to the packets of a link |
+//! | `forward` | the forwarding thread, and the state of the links |
+//! | `rules` | decides the fate of the packets of a link |
 //! | `answers` | loses or delays responses |
 //! | `localhost` | routes ports of 127.0.0.1 to the nodes that own them |
 //! | `power` | silences a node without power |

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `hosted.rs` | the library as a protocol |
 //! | `node.rs` | a node of the library, and how it reacts |
-//! | `pool.rs` | the nodes that are at hand |
+//! | `pool.rs` | the cache of the library's nodes |
 //! | `fingerprint.rs` | the test of fingerprints |
 //! | `packet.rs` | the library's messages, as bytes |
 

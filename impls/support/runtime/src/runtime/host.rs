@@ -8,7 +8,7 @@
 //!    ─> outputs that need no persist leave
 //!    ─> if no frame is in flight, all pending persists become one
 //!  the frame is durable
-//!    ─> the machine is told; outputs that waited for it leave, in order
+//!    ─> the machine is notified; outputs that waited for it leave, in order
 //! ```
 //!
 //! This task never waits for a peer or a client: a full queue drops an output. It waits for the disk

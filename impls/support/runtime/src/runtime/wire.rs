@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   dialler                           listener
-//!      | ---- Hello: who, whom, what ---> |  checks
+//!      | ---- Hello: from, to, cluster -> |  checks
 //!      | <--- Welcome, or Refused: why -- |
 //!      | ---- message, message, … ------> |
 //! ```

@@ -2,16 +2,16 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | `catalogue` | what every shipped system is held to: its wrong versions, its counts |
+//! | `catalogue` | the checks of every shipped system: its seeded bugs, its counts |
 //! | `example_systems` | the example machines as systems of the model |
-//! | `explore` | what is reachable, found without the driver |
-//! | `long_sweeps` | what takes too long for every day: `.ci/run long-sweeps` |
+//! | `explore` | the reachable states, found without the driver |
+//! | `long_sweeps` | the slow tests: `.ci/run long-sweeps` |
 //! | `raft`, `paxos`, `zab`, `two_phase`, `detectors`, `tla` | the shipped systems, each in its own folder |
 //! | `plain` | the definition of what a cluster can do |
 //! | `comparison` | random protocols and the shipped systems, in the plain model and in the real one |
 //! | `random_rules` | protocols with random rules, with and without symmetry and unlimited repeats |
-//! | `readme` | a model in stateright's own hands |
-//! | `elections` | those of Raft and of Zab |
+//! | `readme` | a model that stateright checks directly |
+//! | `elections` | the elections of Raft and of Zab |
 //! | `dead_messages` | Raft and Paxos with and without the messages that they declare dead |
 //! | `after_faults`, `driver`, `examples`, `freeing`, `generator`, `interning`, `checkpoints`, `recovery`, `reductions`, `simulate` | the model itself |
 

@@ -50,7 +50,7 @@ impl Machine for Herald {
     const CHANNEL: Channel = Channel::Unordered;
     const CLOCK: ClockUse = ClockUse::Untimed;
     type Config = (NodeId, u8, Flaw);
-    type Message = u8; // How often the news was passed on.
+    type Message = u8; // The number of times that the news was passed on.
     type Timer = ();
     type Request = u8;
     type Response = u8;

@@ -7,11 +7,11 @@
 //! | command | does |
 //! |---|---|
 //! | `cluster COUNT [OPTION ..]` | starts nodes 1 to COUNT; each protocol has options of its own |
-//! | `timeout NODE TIMER` | lets a timer expire that is set |
+//! | `timeout NODE TIMER` | lets a pending timer expire |
 //! | `clock NODE TIME` | lets a node's clock show this from now on |
 //! | `persist NODE [COUNT]` | completes all, or the oldest, outstanding persists |
 //! | `deliver [FROM TO [NTH]]` | delivers the messages now under way, in order, or one of them |
-//! | `drop [FROM TO]` | loses them |
+//! | `drop [FROM TO]` | loses these messages |
 //! | `repeat FROM TO` | delivers the oldest message and keeps it |
 //! | `settle` | persists and delivers until nothing is left to do |
 //! | `request NODE ID REQUEST [as SESSION.SERIAL]` | asks a node |
@@ -22,8 +22,8 @@
 //!
 //! | command | does |
 //! |---|---|
-//! | `break A [B]` | breaks the session of two nodes, or all of one; what is under way on it is lost, and both ends are told |
-//! | `connect A [B]` | begins one anew, and tells both ends |
+//! | `break A [B]` | breaks the session of two nodes, or all of one; its messages in transit are lost, and both ends are notified |
+//! | `connect A [B]` | begins a new session, and notifies both ends |
 //!
 //! A crash breaks the sessions of the node, and its peers are notified.
 //!

@@ -3,9 +3,9 @@
 //! | module | holds |
 //! |---|---|
 //! | `case`, `protocol` | random protocols |
-//! | `views`, `properties` | random properties, and what they see |
+//! | `views`, `properties` | random properties, and their views of a state |
 //! | `searches`, `seeds` | the comparison of a search, and of a simulation |
-//! | `surface` | the test that these use everything that a protocol can |
+//! | `surface` | the test that random protocols use every method and hook |
 //! | `built_in` | the comparison of the systems that ship |
 
 mod built_in;

@@ -6,7 +6,7 @@
 //! so they stay in the real files.
 //!
 //! ```text
-//!   first: the disk  ──  steps: what is not safe yet  ──>  latest: the real files
+//!   first: the disk  ──  steps: the unsynced changes  ──>  latest: the real files
 //! ```
 //!
 //! The methods here do nothing for the recording of `crashes`, which has all pages.

@@ -1,11 +1,11 @@
 //! A simulated POSIX disk for the journal's crash tests. It tracks which data is visible, which is
 //! durable, and which may or may not survive a crash.
 //!
-//! | what was done since the last sync | after a crash |
+//! | change since the last sync | after a crash |
 //! |---|---|
 //! | sectors written | each is old or new, in any combination; one that was never written reads as zeros |
-//! | the length changed | any length it had, or one on the way |
-//! | names made, moved, removed | each is so or not, in any combination; a move is never half done |
+//! | the length changed | any length that the file had, or one on the way |
+//! | names made, moved, removed | each is kept or lost, in any combination; a move is never half done |
 //!
 //! Sectors are written atomically, so a longer block may be torn. A failed sync of a file marks its
 //! pages clean, though they may not be on the disk: no later sync writes them (Rebello et al., "Can

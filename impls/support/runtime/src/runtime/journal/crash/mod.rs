@@ -4,10 +4,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `disk.rs`, `content.rs` | the simulated disk |
-//! | `images.rs` | what a crash may leave of it |
-//! | `machine.rs` | the machine whose records are written |
-//! | `explore.rs` | every crash of a script, and the word that must be kept |
-//! | `random.rs` | long lives of a node, drawn from a seed |
+//! | `images.rs` | the disks that a crash may leave |
+//! | `machine.rs` | the state machine whose records are written |
+//! | `explore.rs` | checks that the journal recovers from every crash of a script |
+//! | `random.rs` | long lives of a node, generated from a seed |
 
 mod content;
 mod disk;
