@@ -2,6 +2,11 @@
 //! the time of the first calls, and the duration of a quick call.
 //!
 //! A missing number is taken for 0 only if no record has a 0 there, and the others come close to it.
+//!
+//! A missing client is client 0 if all other clients have numbers. The missing times of the first
+//! lines are 0 if the log counts from 0. A missing duration may be 0 if the other durations are
+//! whole numbers down to 1 or 2. It counts as 0 if the call has an outcome or has read a value.
+//! Otherwise the user gets a question.
 
 use std::sync::Arc;
 

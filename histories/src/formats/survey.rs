@@ -1,4 +1,10 @@
 //! Tells from their records whether two files are parts of one history.
+//!
+//! Files with different clients at the same time are one history. Files that follow each other are
+//! checked both joined and apart, and are one history if only that is valid. Files that overlap,
+//! but have the same clients or name none, are checked both ways too, and the user gets a question
+//! if the verdicts differ. Files with the same clients and values that each count from their own
+//! start are checked apart, and so are runs of Jepsen with the same processes.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

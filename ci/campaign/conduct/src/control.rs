@@ -1,5 +1,12 @@
 //! Runs the *control* of a failed run: repeats its load or its suite on a fresh system, without
 //! faults, to see whether the clients are to blame. A run that had no fault needs no fresh system.
+//!
+//! The control repeats a suite one more time than it passed in the run. It then kills the suite
+//! partway through, at several points, and the suite must pass after each kill.
+//!
+//! The control repeats a load until more operations have succeeded than in the run. It abandons a
+//! load that needs over two minutes. A system counts as deadlocked if it hangs for 65 s, and still
+//! hangs when its clients have stopped for the recovery limit. These times are the defaults.
 
 use std::ops::Range;
 use std::sync::Arc;

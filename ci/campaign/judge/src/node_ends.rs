@@ -1,4 +1,8 @@
 //! Checks that no node has crashed or panicked by itself.
+//!
+//! While a node's process lives on, only a log line that begins with Rust's own form of a panic is
+//! a violation. If other text comes before the panic, the line may be a quotation, and the verdict
+//! is unknown.
 
 use std::fs::File;
 use std::io::{Read, Seek, SeekFrom};

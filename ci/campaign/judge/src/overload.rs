@@ -6,6 +6,12 @@
 //! host, and so are reads that stayed wrong when the run had made up for the lost time.
 //!
 //! `Check::invalid` asks every violation for the time that it waited, so no checker can bypass this rule.
+//!
+//! Busy processors are no excuse if the run itself used half of all cores. If reads still lack data
+//! at their limit on an overloaded host, the run keeps reading for at most as long again, or for
+//! 30 s if that is longer. The violation counts if no response changes while the nodes get another
+//! 10 s, not counting the time that the host withholds. The nodes must respond within a second
+//! throughout. The 30 s and the 10 s are the defaults.
 
 use std::ops::Range;
 use std::time::Instant;

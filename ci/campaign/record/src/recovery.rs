@@ -16,6 +16,9 @@
 //! The same rule therefore holds between rounds, in a timed schedule, while a minority is down, in
 //! the final reads and in the control run. A node is compared with its *baseline*, its behaviour
 //! before the first fault.
+//!
+//! A built-in system redirects its clients, so a refused read may only mean that a node is busy.
+//! Its reads show that roles may move only if a node refused all of them before the first fault.
 
 mod account;
 mod debt;

@@ -1,5 +1,13 @@
 //! Finds the operations, nodes and faults that a load has not tested so far. The load goes on while
 //! any are left. If some are still left in the end, the verdict is unknown.
+//!
+//! An operation must succeed during some fault. This rule ignores the faults under which a correct
+//! system may not serve:
+//!
+//! - faults on the processes or disks of at least half of the nodes;
+//! - kills of a node that the contract needs, and among several services any fault on such a node;
+//! - `membership`, `upgrade`, `transfer` and `compact`;
+//! - any fault, if a user's protocol promises progress only with all its nodes.
 
 use std::collections::BTreeSet;
 

@@ -3,6 +3,18 @@
 //!
 //! No pattern in its values makes such a field harmless. Checkers do not know these options, so a
 //! verdict that may depend on one becomes unknown until the user has explained the field.
+//!
+//! | option | the verdict that becomes unknown |
+//! |---|---|
+//! | a condition of an update | valid |
+//! | a condition that can skip an update, a dry run, or a number of permits | valid or invalid |
+//! | the mode of a lock | invalid |
+//! | a time to live | valid, if a read returned a value that may have expired; invalid, if a key could have expired |
+//! | a priority or delay of a message | valid or invalid, if the values differ; invalid, if all messages have the same delay |
+//! | permission to read old values | invalid, if only these reads cause the violation |
+//!
+//! If a user's model or checker defines the operations, the mode of a lock and a time to live make
+//! either verdict unknown.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 

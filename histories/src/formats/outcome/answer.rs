@@ -1,5 +1,11 @@
 //! Extracts an operation's response (here called its *answer*) from whatever the file records: a
 //! plain value, a status word, an HTTP code, or an object around the value.
+//!
+//! An object such as `{"ok":true,"value":1}` is unwrapped, unless clients write objects too. Its
+//! field `found` counts only for reads, `contains` and deletes, and `swapped` only for a cas. A cas
+//! that found another value may return `false`, `0` or `no`. It may also return `null`, if other
+//! responses in the file say yes and none says no. A read may return a version next to its value,
+//! and that version is not checked.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};

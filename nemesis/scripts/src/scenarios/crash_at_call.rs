@@ -1,6 +1,9 @@
 //! The scenario `crash-at-call`: a node crashes at a call on its files. That may be in the middle
 //! of a write, around the rare calls of a snapshot or a compaction, or in its recovery. Such states
 //! last microseconds, so a timer never hits them.
+//!
+//! While a fault waits for a rare call, clients run at full speed, unless the user has set `--rate`
+//! or `--concurrency`.
 
 use std::time::Duration;
 

@@ -16,6 +16,12 @@
 //! move that the contract forbids takes another form, and a fault that the contract has no room for
 //! at its time is skipped.
 //!
+//! A round has up to six moves and one theme: deposed leaders, restarts, races, timeouts, moves in
+//! the middle of an election, or a mix. A move ends after 1 to 8 writes, or after at most a few
+//! failover times. Where links can be held, every third round has only held links, contention and
+//! restarts. If the contract does not allow two minorities at once, a cut is healed just before the
+//! next cut. If it allows no restart during a cut, the restart replaces the cut.
+//!
 //! | module | holds |
 //! |---|---|
 //! | `gait` | the parameters that each round chooses at random |
