@@ -603,7 +603,7 @@ mod tests {
     }
 
     #[test]
-    fn registers_that_nobody_reads_take_no_search() {
+    fn unread_registers_need_no_search() {
         let checker = Checker::Order(Spec::MultiRegister);
         let judged = |micros: &[(&str, i64, Option<i64>)]| {
             let judged = checker.judge(&together(micros), None, None, Limits::default());

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_cycles_the_shorter_is_found() {
+    fn the_shorter_of_two_cycles_is_found() {
         let edges = [(0, 1), (1, 2), (2, 3), (3, 0), (2, 1), (4, 0), (3, 5)];
         let mut cycle = graph(6, &edges).toposort().unwrap_err();
         cycle.sort_unstable();

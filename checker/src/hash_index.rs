@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn things_with_one_hash_are_told_apart() {
+    fn values_with_the_same_hash_are_distinguished() {
         let things = ["one", "two", "three"];
         let mut numbers = HashIndex::default();
         for _ in things {

@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_stalled_and_slow_jobs_are_told_apart() {
+    fn lost_stalled_and_slow_jobs_are_distinguished() {
         for (rest, expected) in [
             ("runs 1 ok 0, runs 1 ok 2", "valid"),
             ("runs 1 ok 1, submit 2 info 2, final 2 ok 0", "valid"),

@@ -336,7 +336,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_is_put_in_comes_out_once() {
+    fn an_enqueued_element_is_delivered_exactly_once() {
         let both = "enqueue 1 ok null\nenqueue 2 ok null\n";
         let taken = "dequeue null ok 2\ndequeue null ok 1\n";
         assert_eq!(
@@ -359,7 +359,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_may_have_been_taken_is_not_lost() {
+    fn an_element_that_may_have_been_dequeued_is_not_lost() {
         let put = "enqueue 1 ok null\n";
         let open = judged(&format!(
             "{put}dequeue null info null\ndequeue null ok null"

@@ -183,7 +183,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn nodes_that_run_elsewhere_are_struck_by_commands() {
+    fn remote_nodes_get_their_faults_through_commands() {
         let folder = TestFolder::new();
         let Hosted(system) = &hosted(folder.path(), 100);
         let (code, said, stderr) = run(system, &["--time", "5s", "--fault-interval", "1500ms"]);
@@ -363,7 +363,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_does_not_sync_is_refuted_by_a_power_loss() {
+    fn a_server_that_does_not_sync_is_refuted_by_a_power_loss() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
         let server = system.join("server.py");
@@ -376,7 +376,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_is_wrong_with_a_system_is_said_with_its_place() {
+    fn a_mistake_in_a_system_is_reported_with_its_place() {
         let folder = TestFolder::new();
         for (name, from, to, expected) in [
             (
@@ -442,7 +442,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_trusts_the_time_of_day_is_refuted_once_a_clock_is_moved() {
+    fn a_server_that_trusts_the_time_of_day_is_refuted_by_a_clock_jump() {
         let folder = TestFolder::new();
         let system = sample(folder.path());
         edited(&system, ", \"cas\"", "");

@@ -411,7 +411,7 @@ mod needs_browser {
 
     #[test]
     #[ignore = "needs a browser: run by .ci/run all"]
-    fn what_is_wrong_stands_above_the_witness() {
+    fn the_diagnosis_is_shown_above_the_counterexample() {
         let run = TestFolder::new();
         let file = |name: &str| run.path().join(name).to_str().unwrap().to_owned();
         let events = [

@@ -160,7 +160,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn transactions_tell_a_right_version_from_a_wrong_one() {
+    fn transactions_distinguish_the_correct_version_from_a_seeded_bug() {
         tells_apart("list-append", "locks-let-go-at-vote", "isolation");
     }
 
@@ -299,7 +299,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_wrong_version_that_runs_are_not_known_to_show_is_noted() {
+    fn a_seeded_bug_that_runs_are_not_known_to_show_is_noted() {
         let (_out, path) = folder();
         let more = ["--time", "1s", "--faults", "none", "--out", &path, "--bug"];
         let said = |bug| run(&[&more[..], &[bug]].concat()).2;
@@ -441,7 +441,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn every_workload_of_transactions_tells_a_right_version_from_a_wrong_one() {
+    fn every_workload_of_transactions_distinguishes_the_correct_version_from_a_seeded_bug() {
         // This bug reads without locks. In the other test, writes have no locks from the vote on.
         let bug = "read-locks-let-go-at-execution";
         tells_apart("write-skew", bug, "isolation");

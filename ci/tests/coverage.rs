@@ -17,7 +17,7 @@ fn valid_text(words: &str) -> String {
 }
 
 #[test]
-fn a_goal_for_which_the_bounds_leave_no_room_is_named_and_accuses_nobody() {
+fn a_goal_beyond_the_bounds_is_named_and_is_no_violation() {
     let text = valid_text("check two-phase --profile limits --operations 1");
     let (_, untested) = text.split_once("not tested: ").expect("the last line");
     assert!(untested.contains("a transaction commits"), "{text}");

@@ -433,7 +433,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_violation_is_told_once_with_its_file_and_a_suite_gets_the_reason() {
+    fn a_violation_is_reported_once_with_its_file_and_a_suite_gets_the_reason() {
         let folder = TestFolder::new();
         let mut words = set_up(folder.path(), Some((LOG_STORE, "syncfs-elsewhere")));
         words.extend(ONE_ROUND.iter().map(|word| word.to_string()));
@@ -484,7 +484,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_loss_that_comes_only_after_the_second_kill_is_told_as_such() {
+    fn a_loss_that_comes_only_after_the_second_kill_is_reported_as_such() {
         let (code, report) = log_verdict("forgets-at-start", ONE_ROUND);
 
         let case = &report["cases"][0];

@@ -76,7 +76,7 @@ mod long_sweeps {
     /// With one thread, both engines take the same path, and stop at the same state.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn both_engines_refute_the_wrong_versions_of_the_small_searches() {
+    fn both_engines_refute_the_seeded_bugs_of_the_small_searches() {
         let small = small_searches();
         let (_, bugs, _) = json(&["list", "bugs"]);
 

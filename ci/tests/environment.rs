@@ -36,7 +36,7 @@ fn survives_the_end_of_its_terminal(net: &str) {
 }
 
 #[test]
-fn what_cannot_fit_is_refused_before_anything_starts() {
+fn a_run_beyond_the_file_limit_is_refused_before_anything_starts() {
     let out = TestFolder::new();
     let (code, report, stderr) = run("ulimit -n 100", "150", out.path());
     assert_eq!(code, 254, "{stderr}");

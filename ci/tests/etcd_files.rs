@@ -221,7 +221,7 @@ fn a_long_value_equals_its_hash() {
 }
 
 #[test]
-fn what_the_model_lacks_gets_no_verdict() {
+fn a_history_that_the_model_does_not_cover_gets_no_verdict() {
     let on_value = txn(
         json!([{"Key": "k", "ExpectedValue": "z"}]),
         json!([put_step("k", "b")]),

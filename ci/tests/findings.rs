@@ -103,7 +103,7 @@ fn a_node_that_ends_unasked_is_invalid() {
 }
 
 #[test]
-fn a_node_that_somebody_else_ends_is_unknown() {
+fn a_node_that_another_process_ends_is_unknown() {
     let (code, report) = with_a_node_signalled(Signal::SIGTERM);
     assert_eq!(code, Some(2), "{report}");
     let crash = check(&report, "crash");

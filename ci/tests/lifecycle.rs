@@ -173,7 +173,7 @@ mod needs_switch {
 
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
-    fn a_node_at_a_wrong_address_is_told_so() {
+    fn a_node_at_a_wrong_address_is_reported_with_both_addresses() {
         let (code, report) = run_in(&store("node", "on-localhost"), "run system.toml --nodes 1");
         assert_eq!(code, 254, "{report}");
         assert_says(

@@ -91,7 +91,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn real_processes_repeat_the_paths_of_all_wrong_versions() {
+    fn real_processes_repeat_the_paths_of_all_seeded_bugs() {
         assert!(repeat(|system, _| !system.starts_with("tla-")) > 150);
     }
 }
@@ -115,7 +115,7 @@ fn repeats(bug: &Value) {
 }
 
 #[test]
-fn what_is_no_path_is_refused() {
+fn a_file_without_a_counterexample_is_refused() {
     let folder = TestFolder::new();
     let file = folder.path().join("a.json");
     let (_, valid, _) = support::json(&["check", "raft", "--elections", "1"]);
@@ -135,7 +135,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_correct_version_does_not_follow_the_path_of_a_wrong_one() {
+    fn a_correct_version_does_not_follow_the_path_of_a_seeded_bug() {
         let folder = TestFolder::new();
         let page = folder.path().join("way.html");
         let page = page.to_string_lossy();
@@ -169,7 +169,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn real_processes_repeat_the_paths_of_twenty_wrong_versions() {
+    fn real_processes_repeat_the_paths_of_twenty_seeded_bugs() {
         let is_one = |system: &str, name: &str| {
             let mut all = WRONG.iter().filter(|(its, _)| *its == system);
             all.any(|(_, names)| names.contains(&name))

@@ -107,7 +107,7 @@ fn the_runs_of_crashes_are_listed_too() {
 }
 
 #[test]
-fn what_is_no_folder_of_runs_is_refused_with_what_to_type() {
+fn a_path_that_is_not_a_folder_of_runs_is_refused_with_advice() {
     let done = tribunal(&["serve", "/nowhere/at/all"]);
     assert_eq!(done.code, 254);
     assert!(

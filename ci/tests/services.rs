@@ -78,7 +78,7 @@ impl Stack {
 }
 
 #[test]
-fn flags_that_name_no_service_are_refused_with_what_there_is() {
+fn flags_that_name_no_service_are_refused_with_the_alternatives() {
     let stack = Stack::new(MANIFEST);
     for (flags, expected) in [
         ("--targets stor", "did you mean `store`?"),
@@ -206,7 +206,7 @@ mod needs_switch {
 
     #[test]
     #[ignore = "needs what `tribunal doctor` calls switch: run by .ci/run all"]
-    fn a_worker_that_exits_under_a_fault_is_told_of_restarts() {
+    fn a_worker_that_exits_under_a_fault_gets_advice_on_restarts() {
         let stack = Stack::new(&MANIFEST.replace("restarts = \"on-failure\"\n", ""));
         let (done, report) = stack.run("--faults kill --targets store --time 2s");
         assert_eq!(done.code, 1, "{}{}", done.stdout, done.stderr);

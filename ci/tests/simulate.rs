@@ -117,7 +117,7 @@ fn settings_that_no_cluster_has_together_are_refused_as_in_a_check() {
 }
 
 #[test]
-fn what_cannot_be_simulated_is_refused() {
+fn invalid_options_of_a_simulation_are_refused() {
     for (arguments, says) in [
         (["--seeds", "9..1"], "lower seed first"),
         (["--seeds", "some"], "1..200"),

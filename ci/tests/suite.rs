@@ -79,7 +79,7 @@ fn an_entry_without_a_baseline_says_so() {
 }
 
 #[test]
-fn what_did_not_come_to_what_is_expected_is_shown_with_its_command() {
+fn an_entry_with_an_unexpected_result_is_shown_with_its_command() {
     let folder = TestFolder::new();
     let out = folder.path().join("runs").to_string_lossy().into_owned();
     let bad = folder.path().join("bad.json");
@@ -192,7 +192,7 @@ fn a_file_that_cannot_be_written_is_refused_at_once_and_takes_no_summary() {
 }
 
 #[test]
-fn whoever_reads_stderr_the_verdict_comes() {
+fn a_suite_prints_its_verdict_even_if_stderr_is_closed() {
     let folder = TestFolder::new();
     let out = folder.path().join("runs");
     let path = suite(folder.path(), "");
@@ -206,7 +206,7 @@ fn whoever_reads_stderr_the_verdict_comes() {
 }
 
 #[test]
-fn what_runs_ends_with_its_suite_in_good_order() {
+fn a_run_ends_in_good_order_when_its_suite_is_killed() {
     for signal in [Signal::SIGTERM, Signal::SIGKILL] {
         let folder = TestFolder::new();
         let out = folder.path().join("runs");
@@ -231,7 +231,7 @@ fn what_runs_ends_with_its_suite_in_good_order() {
 }
 
 #[test]
-fn a_campaign_that_cannot_be_meant_is_refused_before_anything_runs() {
+fn an_invalid_campaign_is_refused_before_anything_runs() {
     let folder = TestFolder::new();
     let more = "[[entry]]\nname = \"bank\"\n\
                 command = [\"run\", \"two-phase\", \"--stop-on-invalid\"]\n";

@@ -34,7 +34,7 @@ fn entry(name: &str, command: &[&str], expected: &str, more: &str) -> String {
 }
 
 #[test]
-fn every_wrong_version_is_in_the_suite_of_bugs() {
+fn every_seeded_bug_is_in_the_suite_of_bugs() {
     let (_, listed, _) = json(&["list", "bugs"]);
     let mut text = ABOUT.to_owned();
     for bug in listed["items"].as_array().unwrap() {
@@ -111,7 +111,7 @@ fn the_regression_baseline_is_as_new_as_that_of_the_smoke_suite() {
 }
 
 #[test]
-fn the_workflows_type_what_there_is() {
+fn the_commands_in_the_workflows_exist() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut count = 0;
     let names = [

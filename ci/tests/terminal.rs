@@ -242,7 +242,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn only_a_cluster_is_told_that_its_replicas_were_not_compared() {
+    fn only_a_cluster_gets_the_note_that_its_replicas_were_not_compared() {
         let place = Workplace::with_system();
         for (nodes, is_told) in [(1, false), (3, true)] {
             let run =

@@ -47,7 +47,7 @@ fn a_name_that_nothing_has_is_refused_with_the_nearest() {
 }
 
 #[test]
-fn a_value_that_cannot_be_meant_is_refused() {
+fn an_invalid_value_is_refused() {
     refused(&["run", "raft", "--time", "abc"], "20s");
     refused(&["run", "raft", "--nodes", "0"], "--nodes");
     refused(&["run", "raft", "--rate", "-1"], "--rate");
@@ -82,7 +82,7 @@ fn a_value_that_cannot_be_meant_is_refused() {
 }
 
 #[test]
-fn what_no_campaign_could_mean_is_refused_before_it_has_a_folder() {
+fn an_invalid_campaign_is_refused_before_it_has_a_folder() {
     let out = TestFolder::new();
     let runs = out.path().join("runs");
     let refused = |words: &str, says: &str| {
@@ -126,7 +126,7 @@ fn what_no_campaign_could_mean_is_refused_before_it_has_a_folder() {
 }
 
 #[test]
-fn what_no_check_could_mean_is_refused() {
+fn invalid_options_of_a_check_are_refused() {
     refused(
         &["check", "raft", "--set", "pre-vote=9"],
         "expected --set pre-vote to be from 0 to 1, not 9",
@@ -167,7 +167,7 @@ fn a_file_that_cannot_be_read_is_named() {
 }
 
 #[test]
-fn a_mistake_in_a_file_is_shown_where_it_stands() {
+fn a_mistake_in_a_file_is_shown_with_its_line() {
     let folder = TestFolder::new();
     let path = |name: &str| folder.path().join(name).to_string_lossy().into_owned();
     let campaign = path("campaign.toml");
@@ -234,7 +234,7 @@ fn a_shell_learns_the_names_that_there_are() {
 
 /// The test calls the completion function as bash does.
 #[test]
-fn of_several_faults_the_last_is_completed() {
+fn the_shell_completes_the_last_of_several_faults() {
     let script = "source <(\"$0\" completions bash)
         COMP_WORDS=(tribunal run raft --faults \"$1\") COMP_CWORD=4
         _tribunal tribunal \"$1\" --faults
@@ -264,7 +264,7 @@ fn a_system_has_bugs_and_no_faults_of_its_own() {
 }
 
 #[test]
-fn an_object_names_its_command_wherever_the_format_stands() {
+fn a_json_error_names_its_command_wherever_the_format_flag_is() {
     for words in [
         &["--format", "json", "run", "raft", "--bug", "nope"][..],
         &["--format=json", "run", "raft", "--no-such-flag"],
@@ -304,7 +304,7 @@ fn help_is_no_error() {
 }
 
 #[test]
-fn what_a_system_cannot_serve_is_refused_with_the_mend() {
+fn an_option_that_a_system_does_not_support_is_refused_with_the_remedy() {
     for (arguments, says) in [
         (
             &["raft", "--workload", "local-reads"][..],

@@ -28,7 +28,7 @@ fn runs() -> (TestFolder, String) {
 }
 
 #[test]
-fn what_the_run_concluded_stands_beside_the_verdict() {
+fn the_verdict_of_the_run_is_shown_next_to_the_new_verdict() {
     let (_out, path) = runs();
     let run = format!("{path}/latest");
     let (code, report, stderr) = json(&["verify", &run]);
@@ -140,7 +140,7 @@ fn said(calls: &[&str], flags: &[&str]) -> (i32, String) {
 }
 
 #[test]
-fn what_is_not_clear_is_asked() {
+fn an_ambiguous_history_gets_a_question() {
     // Writes of one value and reads of several are no register.
     let all = [
         r#"{"process":0,"f":"write","value":1,"start":1,"end":2}"#,
@@ -471,7 +471,7 @@ fn drawn(page: &Path) -> serde_json::Value {
 }
 
 #[test]
-fn what_is_refuted_is_drawn_on_a_page() {
+fn a_refuted_history_is_drawn_on_a_page() {
     let (folder, path) = file("h.jsonl", &stale(r#""</script>""#));
     let page = folder.path().join("h.html");
     let html = page.to_string_lossy().into_owned();
@@ -547,7 +547,7 @@ fn no_page_is_written_of_what_is_valid() {
 }
 
 #[test]
-fn of_several_histories_each_has_its_own_page() {
+fn each_of_several_histories_has_its_own_page() {
     let (_runs, runs) = runs();
     let (_one, one) = file("h.jsonl", &stale("2"));
     let (other, same_name) = file("h.jsonl", &stale("3"));
@@ -606,7 +606,7 @@ fn every_history_is_judged_by_what_its_operations_show() {
 }
 
 #[test]
-fn a_wrong_guess_can_be_mended() {
+fn a_wrong_guess_of_the_format_can_be_overridden() {
     let (_folder, path) = file("history.txt", "[1] {}");
     let why = refused(&path, &[]);
     assert!(why.contains("history.txt:1:1: expected a line"), "{why}");
@@ -704,7 +704,7 @@ fn weaker_properties_are_judged_by_their_names() {
 }
 
 #[test]
-fn how_stale_reads_are_is_told() {
+fn the_staleness_of_reads_is_reported() {
     let (_folder, path) = file("history.edn", DISAGREE);
     let judged = |flags: &[&str]| {
         let (_, report, _) = json(&[&["verify", &path, "--spec", "k-atomicity"], flags].concat());
@@ -799,7 +799,7 @@ fn an_unknown_verdict_names_its_limit_and_the_flag_that_raises_it() {
 }
 
 #[test]
-fn what_reads_do_not_tell_is_unknown_with_the_reason() {
+fn ambiguous_reads_make_the_verdict_unknown_with_the_reason() {
     // Both clients wrote the same value, so the reads do not show which write they saw. No order of
     // all operations explains the read of nil.
     let repeated = DISAGREE.replace(":value 2}", ":value 1}").replacen(

@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_utf_8_is_of_a_code_page() {
+    fn text_that_is_not_utf_8_is_decoded_with_a_code_page() {
         let read = |bytes: &[u8]| {
             let was_needed = Cell::new(false);
             let mut page = decode_code_page(bytes, &was_needed);
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named_with_the_mend() {
+    fn a_binary_file_is_refused_with_the_remedy() {
         let error = read(b"JEPSEN\0\0\0\x01").unwrap_err();
         assert!(error.contains("history.edn"), "{error}");
         assert!(

@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_long_text_the_begin_and_the_end_are_shown() {
+    fn a_long_text_is_shown_by_its_beginning_and_its_end() {
         let long = Value::Text(format!("begin{}end", "é".repeat(100)));
         assert_eq!(brief(&long), r#""beginééééé..éééééééend""#);
         let list = Value::List((0..100).map(Value::Int).collect());

@@ -612,7 +612,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_written_and_read_again_is_the_same_history(
+        fn a_history_survives_writing_and_reading(
             header in any_header(),
             events in prop::collection::vec(any_event(), 0..6),
         ) {

@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn a_last_line_that_was_cut_off_is_told_and_the_rest_is_read() {
+    fn a_truncated_last_line_is_reported_and_the_rest_is_read() {
         let whole = format!("{HEADER}\n{}\n", event(0, 0, "invoke", "write"));
         let text = format!("{whole}{}", &event(1, 0, "ok", "write")[..20]);
         let history = read(&text).expect("a history");

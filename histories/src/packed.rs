@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_an_error_or_a_warning_is_not_packed() {
+    fn events_that_need_an_error_or_a_warning_are_not_packed() {
         let invocation = event(0, Kind::Invoke, "write", Value::Int(1));
         let packs = |next: Event| pack(&[invocation.clone(), next]).is_some();
 

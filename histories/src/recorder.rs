@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_recorded_is_read_back() {
+    fn recorded_events_are_read_back() {
         let (_folder, path, recorder) = recorder();
         let write = recorder
             .invoke(0, "write", Some(&3.into()), &5.into(), Some("n1"))
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn who_watches_is_told_what_is_on_record() {
+    fn a_watcher_receives_every_recorded_event() {
         let (_folder, path, recorder) = recorder();
         let watched = recorder.watch();
         let read = recorder.invoke(0, "read", Some(&1.into()), &Value::Null, None);
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_that_fails_is_told_and_ends_the_history() {
+    fn a_failed_write_is_reported_and_ends_the_history() {
         let full = Path::new("/dev/full");
         if !full.exists() {
             return;

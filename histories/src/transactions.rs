@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_plain_is_left_to_the_reader_of_histories() {
+    fn the_fast_reader_leaves_unusual_files_to_the_reader_of_histories() {
         let begin = "{:process 0 :type :invoke :f :txn :value [[:r 1 nil]]}\n";
         for rest in [
             "{:process 0 :type :ok :f :txn :value [[:r 2 nil]]}\n",

@@ -196,7 +196,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_transactions_and_banks_record_is_a_value() {
+    fn the_values_of_transactions_and_banks_are_read_back() {
         for text in [
             r#"[["r","x",null],["r",1,[1,2]],["append","x",3],["w",2,-4]]"#,
             r#"{"amount":5,"from":0,"to":1}"#,

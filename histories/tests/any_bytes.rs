@@ -156,7 +156,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_is_too_long_or_too_deep_is_refused_and_not_held() {
+    fn input_that_is_too_long_or_too_deep_is_refused_and_not_buffered() {
         /// A source that generates its bytes while they are read.
         struct Endless(&'static [u8], usize);
         impl std::io::Read for Endless {

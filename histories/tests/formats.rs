@@ -156,7 +156,7 @@ fn tables() {
 }
 
 #[test]
-fn what_jepsen_writes_line_by_line() {
+fn text_logs_of_jepsen() {
     reads(
         "history.txt",
         Format::JepsenLog,
@@ -206,7 +206,7 @@ fn taken(text: &str) -> String {
 }
 
 #[test]
-fn what_people_leave_out_has_one_sensible_reading() {
+fn omitted_fields_get_their_one_sensible_reading() {
     // One client, without a process.
     let one = "{:type :invoke, :value [[:append 1 1]]} {:type :ok, :value [[:append 1 1]]}
                {:type :invoke, :value [[:r 1]]} {:type :ok, :value [[:r 1 [1]]]}";
@@ -624,7 +624,7 @@ fn refused(format: Format, text: &str, expected: &Expect) {
 }
 
 #[test]
-fn what_is_wrong_with_an_operation_is_told_with_its_place() {
+fn a_mistake_in_an_operation_is_reported_with_its_place() {
     let of_edn = |text, expected| refused(Format::Edn, text, expected);
     of_edn(
         "{:process 0 :type :invoke\n :f :write :value 1/2}",
@@ -708,7 +708,7 @@ fn what_is_wrong_with_an_operation_is_told_with_its_place() {
 }
 
 #[test]
-fn what_is_wrong_with_a_log_is_told_with_its_place() {
+fn a_mistake_in_a_log_is_reported_with_its_place() {
     let of_kv = |text, expected| refused(Format::PorcupineKv, text, expected);
     of_kv(
         r#"{:process 0, :type :invoke, :f :cas, :key "0", :value "x"}"#,
@@ -796,7 +796,7 @@ fn what_is_wrong_with_a_log_is_told_with_its_place() {
 }
 
 #[test]
-fn what_is_wrong_with_a_session_is_told_with_its_place() {
+fn a_mistake_in_a_session_is_reported_with_its_place() {
     let told = [
         (Format::Plume, "w(1,5,0,1)\nr(1,5;0,1)\n"),
         (Format::Plume, "w(1,5,0)\n"),

@@ -217,7 +217,7 @@ fn unleashed(cluster: FakeCluster, fault: &str) -> (Nemesis, Schedule, Arc<FakeC
 }
 
 #[tokio::test]
-async fn a_member_is_gone_by_the_leaders_word_and_back_by_the_same() {
+async fn the_leader_confirms_the_removal_and_the_return_of_a_member() {
     let fault = r#""fault":"membership","targets":["n3"]"#;
     let (report, nemesis, cluster) = report_success(fault).await;
     assert_eq!(report.outcome, Outcome::Installed, "{report:?}");
@@ -246,7 +246,7 @@ async fn a_removal_that_takes_effect_late_is_made_good_when_all_is_healed() {
 }
 
 #[tokio::test]
-async fn what_is_answered_and_not_seen_has_not_taken_effect() {
+async fn an_accepted_request_without_a_visible_change_is_not_effective() {
     for fault in [
         r#""fault":"membership","targets":["n3"]"#,
         r#""fault":"transfer","targets":["n3"]"#,
@@ -260,7 +260,7 @@ async fn what_is_answered_and_not_seen_has_not_taken_effect() {
 }
 
 #[tokio::test]
-async fn nobody_is_removed_whom_the_others_cannot_do_without() {
+async fn a_member_that_the_majority_needs_is_not_removed() {
     let mut cluster = FakeCluster::new(true);
     cluster.absent.insert(2);
     let fault = r#""fault":"membership","targets":["n3"]"#;
@@ -322,7 +322,7 @@ async fn a_kind_of_fault_is_awaited_until_it_takes_effect() {
 }
 
 #[tokio::test]
-async fn a_removal_counts_that_nobody_could_tell_of_in_time() {
+async fn a_removal_counts_even_if_it_is_confirmed_late() {
     let mut cluster = FakeCluster::new(true);
     cluster.leaderless_after = Duration::from_millis(300);
     let fault = r#""fault":"membership","targets":["n3"]"#;

@@ -909,7 +909,7 @@ async fn a_node_that_refuses_damaged_files_gets_them_back() {
 }
 
 #[tokio::test]
-async fn the_last_fault_strikes_nobody_while_something_is_repaired() {
+async fn the_last_fault_waits_while_a_repair_is_under_way() {
     let run = run().await;
     let repairs = run.cluster.folder.path().join("repairs");
     std::fs::write(&repairs, "").unwrap();
@@ -980,7 +980,7 @@ async fn the_others_go_after_the_lag_that_was_asked_for() {
 }
 
 #[tokio::test]
-async fn a_crash_that_nobody_comes_to_has_no_effect_and_is_forgotten() {
+async fn a_crash_that_no_target_reaches_has_no_effect_and_is_forgotten() {
     let run = run().await;
     let reports = run.reports(&crash_at(r#"["n1","n2"]"#)).await;
     let report = &reports[0];
@@ -1274,7 +1274,7 @@ async fn a_coordinator_and_a_prepared_node_are_those_with_most_transactions() {
 }
 
 #[tokio::test]
-async fn a_role_that_nobody_has_yet_is_waited_for() {
+async fn a_role_that_no_node_has_yet_is_waited_for() {
     let run = run().await;
     let soon = Instant::now() + Duration::from_millis(100);
     *run.cluster.transactions.lock().unwrap() =
@@ -1287,7 +1287,7 @@ async fn a_role_that_nobody_has_yet_is_waited_for() {
 }
 
 #[tokio::test]
-async fn a_role_that_somebody_has_too_late_is_waited_for_while_there_is_time() {
+async fn a_role_that_a_node_gets_late_is_waited_for_while_there_is_time() {
     let run = run().await;
     let late = Instant::now() + Duration::from_millis(300);
     *run.cluster.transactions.lock().unwrap() =
@@ -1306,7 +1306,7 @@ async fn a_role_that_somebody_has_too_late_is_waited_for_while_there_is_time() {
 }
 
 #[tokio::test]
-async fn a_role_that_nobody_has_is_a_reason_to_skip() {
+async fn a_fault_on_a_role_that_no_node_has_is_skipped() {
     let run = run().await;
     run.cluster.transactions.lock().unwrap().1 = reported_transactions([(0, 0); NODES]);
     let reports = run

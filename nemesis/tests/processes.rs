@@ -243,7 +243,7 @@ async fn a_process_started_under_a_file_limit_gets_the_old_limit_at_the_heal() {
 /// process is a zombie whose threads live.
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn a_node_whose_first_thread_has_ended_runs_and_is_struck_all_the_same() {
+async fn a_node_whose_first_thread_has_ended_can_still_be_paused_and_killed() {
     let fixture = fixture();
     let program = r#"exec python3 -c '
 import ctypes, platform, threading, time
@@ -388,7 +388,7 @@ async fn a_dropped_supervisor_leaves_no_process_behind() {
 }
 
 #[tokio::test]
-async fn what_a_node_leaves_behind_goes_with_it() {
+async fn the_children_of_a_node_end_with_it() {
     let mut fixture = fixture();
     let witness = witness(fixture.folder.path());
     let leaving = format!(

@@ -239,7 +239,7 @@ fn two_atomic_and_not_one_atomic() {
 }
 
 #[test]
-fn what_failed_was_not_there_and_what_may_have_happened_was_if_it_was_seen() {
+fn a_failed_write_has_no_effect_and_an_unknown_one_may_have_one() {
     for property in Property::ALL {
         assert_eq!(
             verdict(&["0 w x 1 !", "1 r x 1"], property),

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn states_of_one_hash_are_told_apart() {
+    fn states_with_the_same_hash_are_distinguished() {
         let mut states = VisitedSet::default();
         assert!(states.insert(&[1]));
         states.by_hash = HashIndex::default();

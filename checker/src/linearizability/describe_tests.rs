@@ -127,7 +127,7 @@ fn faults_are_drawn_below_the_lanes() {
 }
 
 #[test]
-fn what_was_appended_is_told_once() {
+fn the_states_after_appends_are_each_listed_once() {
     // "ab" is the beginning of the value that was read, and "ba" is not.
     let text = r#"
         0 invoke append "a"
@@ -173,7 +173,7 @@ fn an_element_of_a_set_is_judged_by_itself() {
 }
 
 #[test]
-fn what_nobody_put_in_is_called_so() {
+fn an_element_that_was_never_added_is_described_as_such() {
     let text = "
         0 push 1 -> null
         1 pop null -> 2";

@@ -303,7 +303,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
     #[test]
-    fn what_is_linearizable_by_construction_is_valid(
+    fn a_history_that_is_linearizable_by_construction_is_valid(
         (object, history) in objects().prop_flat_map(|object| {
             (Just(object), made(Shape::small(object), |shape, script, _| linearizable(shape, script)))
         })
@@ -494,7 +494,7 @@ fn an_operation_that_the_specification_does_not_know_is_named() {
 }
 
 #[test]
-fn an_answer_that_an_operation_cannot_have_is_named_where_it_stands() {
+fn an_impossible_response_is_reported_with_its_line() {
     let refused = |f, asked: Value, answered: Value, expected: Expect| {
         let lines = [(0, "invoke", f, asked), (0, "ok", f, answered)];
         let error = check(
@@ -698,7 +698,7 @@ fn every_key_without_an_order_is_named() {
 }
 
 #[test]
-fn the_earliest_violation_is_told_first() {
+fn the_earliest_violation_is_reported_first() {
     let operation = |(key, f, value): (i64, &str, i64)| {
         [Kind::Invoke, Kind::Ok].map(|kind| Event {
             key: Some(key.into()),

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_counter_is_refused() {
+    fn malformed_counter_operations_are_refused() {
         assert_errors::<Counter>(
             &[
                 "add null",

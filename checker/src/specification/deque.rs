@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_deque_is_refused() {
+    fn malformed_deque_operations_are_refused() {
         assert_errors::<Deque>(
             &["push_front null", "push_back 1 -> 2"],
             "

@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn an_open_acquire_may_hold_the_lock_for_good() {
+    fn an_open_acquire_may_hold_the_lock_forever() {
         let refused = "
             0 acquire null -> 5
             0 release null -> null
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_fenced_lock_is_refused() {
+    fn malformed_fenced_lock_operations_are_refused() {
         assert_eq!(
             cannot_hold::<FencedLock>("[1,\"x\"]"),
             "null, the last number given out, or [number, process that holds it] at first, \

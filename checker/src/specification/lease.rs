@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_lease_is_refused() {
+    fn malformed_lease_operations_are_refused() {
         assert_errors::<Lease>(
             &["renew null", "acquire null -> null", "release 3 -> 4"],
             "

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_log_is_refused() {
+    fn malformed_log_operations_are_refused() {
         assert_errors::<Log>(
             &[
                 "append 1 -> 2",

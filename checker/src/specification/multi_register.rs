@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_transaction_is_refused() {
+    fn malformed_transactions_are_refused() {
         assert_errors::<MultiRegister>(
             &[
                 "txn null",

@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_multiset_is_refused() {
+    fn malformed_multiset_operations_are_refused() {
         assert_errors::<Multiset>(
             &["add false", "remove 1 -> 0", "count 1 -> null"],
             "

@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_mutex_is_refused() {
+    fn malformed_mutex_operations_are_refused() {
         let said = cannot_hold::<Mutex>("1");
         assert_eq!(said, "true if it is held at first, found 1");
         assert_errors::<Mutex>(

@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_priority_queue_is_refused() {
+    fn malformed_priority_queue_operations_are_refused() {
         assert_errors::<PriorityQueue>(
             &["insert null", "insert 1 -> 2"],
             "

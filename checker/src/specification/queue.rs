@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_first_goes_first() {
+    fn the_oldest_element_is_dequeued_first() {
         let held = "
             0 enqueue 1 -> 1
             0 enqueue 2 -> null
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_queue_is_refused() {
+    fn malformed_queue_operations_are_refused() {
         assert_errors::<Queue>(
             &[
                 "enqueue null",

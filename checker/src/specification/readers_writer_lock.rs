@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn readers_share_it_and_a_writer_does_not() {
+    fn readers_share_the_lock_and_a_writer_does_not() {
         let is_right = |text: &str| is_valid::<ReadersWriterLock>("null", text);
         let readers = "0 read-acquire null -> null\n1 read-acquire null -> null";
         assert!(is_right(readers));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_released_was_held_in_the_same_way() {
+    fn a_release_must_match_the_mode_of_an_acquire() {
         for text in [
             "0 write-release null -> null",
             "0 read-release null -> null",

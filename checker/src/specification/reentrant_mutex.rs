@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_released_as_often_as_it_was_taken() {
+    fn the_mutex_is_released_as_often_as_it_was_acquired() {
         let twice = "0 acquire null -> null\n0 acquire null -> true\n0 release null -> null\n";
         let then = |next: &str| is_valid::<ReentrantMutex>("null", &format!("{twice}{next}"));
         assert!(then("1 acquire null -> false"));

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_such_register_is_refused() {
+    fn malformed_rmw_register_operations_are_refused() {
         assert_errors::<RmwRegister>(
             &["add null", "increment 2", "add 1 -> \"x\"", "write 1 -> 2", "append 1"],
             "

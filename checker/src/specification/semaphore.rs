@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_semaphore_is_refused() {
+    fn malformed_semaphore_operations_are_refused() {
         let expected = "how many permits there are at first, a whole number not below 0";
         for initial in ["null", "-1"] {
             let refused = cannot_hold::<Semaphore>(initial);

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_set_is_refused() {
+    fn malformed_set_operations_are_refused() {
         assert_eq!(
             cannot_hold::<Set>("[1,2,1]"),
             "each element once, found 1 twice"

@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn what_came_last_goes_first() {
+    fn the_newest_element_is_popped_first() {
         let held = "
             0 push 2 -> null
             1 peek null -> 2
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_stack_is_refused() {
+    fn malformed_stack_operations_are_refused() {
         assert_errors::<Stack>(
             &["push null", "push 1 -> [1]", "dequeue null"],
             "

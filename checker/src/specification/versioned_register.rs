@@ -372,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_versioned_register_is_refused() {
+    fn malformed_versioned_register_operations_are_refused() {
         assert_eq!(
             cannot_hold::<VersionedRegister>("7"),
             "null or [version, value] at first, found 7"

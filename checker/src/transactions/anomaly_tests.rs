@@ -285,7 +285,7 @@ fn cycles_are_named_by_their_edges() {
 }
 
 #[test]
-fn a_long_fork_is_told_from_what_snapshots_allow() {
+fn a_long_fork_is_reported_as_g_nonadjacent() {
     let mut lists = vec![
         vec![append("x", 1)],
         vec![append("y", 1)],
@@ -405,7 +405,7 @@ fn a_read_of_nothing_means_what_the_header_says() {
 }
 
 #[test]
-fn what_cannot_be_judged_is_refused() {
+fn a_malformed_history_is_refused() {
     let refused = |history: History, expected: Expect| {
         let error = check(&history, &Options::new(Level::Serializable));
         expected.assert_eq(&error.expect_err("refused").to_string());
@@ -593,7 +593,7 @@ fn blind_writes_are_put_into_order() {
 }
 
 #[test]
-fn writes_that_nobody_reads_cost_nothing() {
+fn unread_writes_need_no_search() {
     let key = |number: usize| format!("z{}", number / 2);
     let mut txns: Vec<_> = (0..2_000)
         .map(|number| (Kind::Ok, vec![write(&key(number), number as i64 + 1)]))
@@ -621,7 +621,7 @@ fn concluded(txns: &[Micros], level: &str) -> Option<bool> {
 }
 
 #[test]
-fn what_was_seen_does_not_vanish_again() {
+fn an_observed_append_must_not_vanish_again() {
     let seen = |lists: &[&[i64]]| lists.iter().map(|seen| list("x", seen)).collect();
     let holds = |lists| {
         concluded(
@@ -675,7 +675,7 @@ fn few_registers_are_decided_where_the_order_of_writes_is_open() {
 }
 
 #[test]
-fn the_writer_of_an_intermediate_version_comes_before_those_who_append_to_it() {
+fn the_writer_of_an_intermediate_version_precedes_later_appends() {
     let history = in_turn(&[
         vec![append("y", 1), list("y", &[2, 1])],
         vec![append("y", 2), append("y", 3)],

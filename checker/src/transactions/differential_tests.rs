@@ -331,7 +331,7 @@ mod long_sweeps {
     /// not check for conflicting writes.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn stores_with_snapshots_are_told_from_those_that_lose_updates() {
+    fn stores_with_snapshots_are_distinguished_from_stores_that_lose_updates() {
         let (mut lost, mut skewed) = (0, 0);
         for object in [Object::Lists, Object::Registers] {
             for seed in 1..6_u32 {

@@ -313,7 +313,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back_and_rows_stand_in_their_order() {
+    fn names_are_read_back_and_rows_are_in_order() {
         for level in Level::ALL {
             assert_eq!(level.name().parse(), Ok(level));
             assert_eq!(ROWS[level.guarantee as usize].guarantee, level.guarantee);

@@ -784,7 +784,7 @@ mod tests {
     }
 
     #[test]
-    fn the_opening_run_is_told_from_a_blind_one() {
+    fn the_opening_run_is_followed_by_a_blind_run() {
         let out = tempfile::tempdir().unwrap();
         let mut steering = steering_with(json!({ "system": "raft" }), out.path());
         assert!(matches!(steering.choose(1).intent, Intent::Opening));

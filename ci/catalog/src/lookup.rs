@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_only_described_is_refused_with_the_reason() {
+    fn a_bug_that_is_only_described_is_refused_with_the_reason() {
         let bugs = tribunal_raft::BUGS;
         assert!(bug("raft", bugs, "vote-not-persisted").is_ok());
         let error = bug("raft", bugs, "rejoin-empty-under-same-id").unwrap_err();

@@ -212,7 +212,7 @@ mod tests {
     use crate::testing::write_log;
 
     #[test]
-    fn of_a_huge_log_the_wanted_seconds_are_read() {
+    fn only_the_wanted_seconds_of_a_huge_log_are_read() {
         let run = tempfile::tempdir().unwrap();
         let flood = "x".repeat(BYTES_MAX as usize);
         write_log(

@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_of_another_shard_deposes_nobody() {
+    fn the_leader_of_another_shard_deposes_no_node() {
         let (leaders, mut probed) = failover();
         probed.iter_mut().for_each(|it| it.leads = true);
         let roles = Roles {

@@ -222,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_judged_otherwise_is_news() {
+    fn only_an_unexpected_verdict_fails_the_findings() {
         let of = |all: [Observed; 2]| overall_verdict(&all.map(|it| FINDINGS[0].result(it)));
         let [valid, unknown, invalid] =
             [Conclusion::Valid, Conclusion::Unknown, Conclusion::Invalid].map(Observed::Verdict);

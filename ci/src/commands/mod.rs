@@ -438,7 +438,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_flag_given_twice_the_last_counts() {
+    fn the_last_value_of_a_repeated_flag_counts() {
         let cli = Cli::read([
             "tribunal", "run", "raft", "--format", "json", "--nodes", "3", "--nodes", "7",
             "--format", "human",
@@ -556,7 +556,7 @@ mod tests {
 
         #[test]
         #[ignore = "a sweep: run by .ci/run all"]
-        fn what_the_catalogue_says_shows_a_wrong_version_can_be_typed() {
+        fn the_command_that_shows_each_seeded_bug_can_be_parsed() {
             let words = |command: &'static str, system: &'static str, bug: &Bug| {
                 let args = match command {
                     "check" => bug.check_args,

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_a_usage_error() {
+    fn an_unreadable_history_is_a_usage_error() {
         let is_usage = |error| tribunal_terminal::exit::is_usage(&error);
         assert!(is_usage(judge_lines(&[HEADER, "?", READ]).err().unwrap()));
         let other = HEADER.replace("register", "echo");

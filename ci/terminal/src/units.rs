@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_shown_is_read_back() {
+    fn printed_times_and_sizes_are_read_back() {
         for text in ["20s", "500ms", "5m", "1h", "1500us"] {
             assert_eq!(text.parse::<Time>().unwrap().to_string(), text);
         }

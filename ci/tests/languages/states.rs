@@ -44,7 +44,7 @@ mod needs_languages {
 
     #[test]
     #[ignore = "needs Node.js: run by .ci/run all"]
-    fn what_javascript_hides_from_a_copy_is_a_mistake() {
+    fn state_that_javascript_hides_from_a_copy_is_a_mistake() {
         assert_refuses(Language::JavaScript, "private", &["begin with #"]);
         assert_refuses(Language::JavaScript, "static", &["a static field"]);
         assert_refuses(Language::JavaScript, "rejection", &["nobody awaits this"]);

@@ -231,7 +231,7 @@ async fn a_failed_write_ends_the_node_and_loses_nothing_acknowledged() {
 }
 
 #[tokio::test]
-async fn a_peer_of_another_cluster_is_refused_and_told_why() {
+async fn a_peer_of_another_cluster_is_refused_with_the_reason() {
     let mut cluster = Cluster::new("raft", 2);
     cluster.start(1);
     cluster.arguments = vec!["--cluster", "other"];
@@ -358,7 +358,7 @@ async fn followers_are_bound_no_longer_by_a_leader_whose_clock_is_hours_ahead() 
 }
 
 #[tokio::test]
-async fn a_place_to_crash_is_refused_where_it_cannot_be_meant() {
+async fn an_invalid_place_to_crash_is_refused() {
     let mut cluster = Cluster::new("raft", 1);
     cluster.start(1);
     let cases = [

@@ -102,7 +102,7 @@ if any(op.final and op.f == 'bookings' and op.outcome == 'ok' for op in operatio
     sys.exit(1)";
 
 #[test]
-fn a_checker_stands_next_to_a_built_in_workload() {
+fn a_checker_runs_next_to_a_built_in_workload() {
     let folder = TestFolder::new();
     let rooms = Rooms(folder);
     assert_eq!(tribunal(&["adapter", "new", &rooms.path("")]).code, 0);

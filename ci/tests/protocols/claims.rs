@@ -99,7 +99,7 @@ fn a_search_without_room_for_any_request_is_unknown() {
 }
 
 #[test]
-fn a_default_search_without_room_for_a_broadcast_accuses_nobody() {
+fn a_default_search_without_room_for_a_broadcast_is_valid() {
     assert_eq!(
         typed("check doubts --nodes 4 --timers 1 --operations 1 --reads 1"),
         0

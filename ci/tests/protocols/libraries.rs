@@ -9,7 +9,7 @@ use tribunal::{library, system};
 pub mod stand_in;
 
 #[test]
-fn a_new_library_is_right_and_its_wrong_version_is_not() {
+fn a_new_library_is_right_and_its_seeded_bug_is_not() {
     let typed = |words| tribunal::typed([library::<stand_in::Mine>()], words);
     assert_eq!(typed("check mine --operations 1 --reads 1 --crashes 1"), 0);
     assert_eq!(typed("check mine --bug not-saved"), 1);

@@ -37,7 +37,7 @@ fn typed(words: &str) -> u8 {
 }
 
 #[test]
-fn a_new_protocol_is_right_and_its_wrong_version_is_not() {
+fn a_new_protocol_is_right_and_its_seeded_bug_is_not() {
     assert_eq!(typed("check mine --operations 1 --reads 1 --crashes 1"), 0);
     assert_eq!(typed("check mine --bug not-saved"), 1);
     assert_eq!(typed("simulate mine --seeds 1..20"), 0);
@@ -155,7 +155,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn the_other_examples_are_right_and_their_wrong_versions_are_not() {
+    fn the_other_examples_are_right_and_their_seeded_bugs_are_not() {
         for (system, bug) in [("chain", "read-anywhere"), ("primary-backup", "takes-over")] {
             let few = match system {
                 "chain" => "--seeds 500 --bounds narrow",
@@ -170,7 +170,7 @@ mod long_sweeps {
     /// Each bug is found without any flag for bounds.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn what_only_happens_at_once_is_in_every_check() {
+    fn a_default_check_finds_the_bugs_that_need_concurrent_events() {
         let checked = |words: &str| {
             let words = format!("check forwards {words}");
             tribunal::typed([system::<forwards::Forwards>()], &words)

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_accounts_hold_at_first_is_put_there_at_once() {
+    fn one_transaction_writes_all_initial_balances() {
         let set_up = bank(1).set_up().unwrap();
         let Value::List(micros) = set_up.value else {
             panic!("a transaction is a list")

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_use_it_up_ten_times_slower() {
+    fn failures_use_up_an_instance_ten_times_slower() {
         let keys = keys_with(&Completion::Fail("no".to_owned()), 41);
         assert_eq!(keys[38..], [2, 1, 3].map(Value::Int));
     }

@@ -296,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_back_whole_is_the_number_again() {
+    fn an_intact_large_value_is_reduced_to_its_number() {
         let padding = Padding::new(Sizes::Large, 7).unwrap();
         let sent = |f, number: i64| padding.enlarge(&op(f, 3, number.into())).value;
         let answers = [

@@ -50,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_at_rest_when_it_suspects_nobody() {
+    fn a_node_is_at_rest_when_it_suspects_no_node() {
         let suspects = Suspects { nodes: 3 };
         let told = |names: Vec<Value>| Completion::Ok(Value::List(names));
         assert!(suspects.is_at_rest(&told(Vec::new())));

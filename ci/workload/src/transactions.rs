@@ -139,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn some_are_drawn_as_often_as_zipf_says() {
+    fn choices_follow_a_zipf_or_a_uniform_distribution() {
         let drawn = |spread: Distribution| {
             let mut stream = ChaCha8Rng::seed_from_u64(1);
             let mut counts = [0_u32; 4];

@@ -578,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_value_is_named_with_its_column() {
+    fn an_unsupported_value_is_named_with_its_column() {
         let odd = |text: &str| read(text).expect("it can be read").1.expect("it is odd");
         for (text, found) in [
             ("[1 2e5]", "4: the number 2e5"),
@@ -612,7 +612,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_refused_with_its_place() {
+    fn malformed_edn_is_refused_with_its_place() {
         let refused = |text: &str, expected: expect_test::Expect| {
             expected.assert_eq(&read(text).expect_err("refused"));
         };

@@ -511,7 +511,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_read_is_refused_with_its_place() {
+    fn malformed_json_is_refused_with_its_place() {
         let refused = |text: &str, expected: expect_test::Expect| {
             expected.assert_eq(&read(text).expect_err("refused"));
         };

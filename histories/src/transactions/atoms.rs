@@ -84,7 +84,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_atom_stands_for_one_value(one in any_value(), other in any_value()) {
+        fn an_atom_represents_exactly_one_value(one in any_value(), other in any_value()) {
             let mut atoms = AtomTable::default();
             let (first, second) = (atoms.intern(&one), atoms.intern(&other));
             prop_assert_eq!(first == second, one == other);

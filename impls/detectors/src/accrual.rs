@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_expected_silence_stands_for_those_that_are_not_known() {
+    fn the_expected_silence_replaces_unknown_silences() {
         let config = config(2);
         assert_eq!(window(&[]).phi(10, &config), 301);
         assert_eq!(window(&[30]).phi(30, &config), 301);

@@ -150,7 +150,7 @@ fn a_mistake_makes_the_timeout_longer_up_to_the_longest() {
 }
 
 #[test]
-fn a_node_that_did_not_run_suspects_nobody_for_that() {
+fn a_node_does_not_suspect_others_after_its_own_pause() {
     let mut node = heartbeat(Timeouts::fixed(3), None);
     node.beat_until(2);
     node.clock = 50;
@@ -220,7 +220,7 @@ fn a_suspicion_is_refuted_in_a_later_epoch_and_in_no_other() {
 }
 
 #[test]
-fn a_node_that_forgot_its_epochs_is_told_the_latest() {
+fn a_node_that_forgot_its_epochs_receives_the_latest_one() {
     let mut node = observer(3);
     let alive = |epoch| ObserverMessage::Alive {
         epoch,

@@ -7,10 +7,10 @@ use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 
 #[test]
-fn each_property_is_broken_by_a_wrong_version() {
-    catalogue::each_property_is_broken_by_a_wrong_version::<HeartbeatSystem>(&[]);
-    catalogue::each_property_is_broken_by_a_wrong_version::<ObserverSystem>(&[]);
-    catalogue::each_property_is_broken_by_a_wrong_version::<AccrualSystem>(&[]);
+fn each_property_is_broken_by_a_seeded_bug() {
+    catalogue::each_property_is_broken_by_a_seeded_bug::<HeartbeatSystem>(&[]);
+    catalogue::each_property_is_broken_by_a_seeded_bug::<ObserverSystem>(&[]);
+    catalogue::each_property_is_broken_by_a_seeded_bug::<AccrualSystem>(&[]);
 }
 
 fn shipped<S: ModelSystem>(limits: &[(Limit, u8)]) -> Bounds {
@@ -53,7 +53,7 @@ fn a_clock_that_runs_further_ahead_than_declared_refutes_accuracy() {
 
 /// An adaptive timeout that is too short grows, and then makes no more mistakes.
 #[test]
-fn an_adaptive_timeout_learns_bounds_that_it_was_not_told() {
+fn an_adaptive_timeout_learns_unknown_bounds() {
     let settings = [("timeout", 1), ("step", 1), ("most", 3), ("stable-from", 1)];
     let bounds = pair::<HeartbeatSystem>(&settings).with(Limit::Halts, 0);
     assert_eq!(
@@ -68,7 +68,7 @@ fn an_adaptive_timeout_learns_bounds_that_it_was_not_told() {
 }
 
 #[test]
-fn a_node_that_nobody_would_notice_is_refused() {
+fn bounds_in_which_a_halt_could_go_unnoticed_are_refused() {
     let bounds = ObserverSystem::default_bounds();
     assert_eq!(ObserverSystem::refuses(&bounds), None);
     let two_halts = bounds.with(Limit::Halts, 2);
@@ -85,7 +85,7 @@ mod long_sweeps {
     /// that is one unit longer tolerates two.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn a_delay_one_unit_beyond_what_the_timeout_stands_refutes_accuracy() {
+    fn a_delay_one_unit_longer_than_the_timeout_tolerates_refutes_accuracy() {
         for (_, granularity) in catalogue::HOSTS {
             let heartbeat = |settings: &[(&str, u8)]| {
                 broken::<HeartbeatSystem>(pair::<HeartbeatSystem>(settings), granularity)
@@ -119,10 +119,10 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn every_wrong_version_breaks_its_property() {
-        catalogue::every_wrong_version_breaks_its_property::<HeartbeatSystem>();
-        catalogue::every_wrong_version_breaks_its_property::<ObserverSystem>();
-        catalogue::every_wrong_version_breaks_its_property::<AccrualSystem>();
+    fn every_seeded_bug_breaks_its_property() {
+        catalogue::every_seeded_bug_breaks_its_property::<HeartbeatSystem>();
+        catalogue::every_seeded_bug_breaks_its_property::<ObserverSystem>();
+        catalogue::every_seeded_bug_breaks_its_property::<AccrualSystem>();
     }
 
     /// A restarted node begins from scratch, and is suspected if it then stops.

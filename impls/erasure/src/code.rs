@@ -119,7 +119,7 @@ mod tests {
 
         #[test]
         #[ignore = "a sweep: run by .ci/run all"]
-        fn the_same_holds_for_wider_codes() {
+        fn enough_pieces_of_a_wider_code_give_the_text() {
             join_every_subset(&[(3, 2), (5, 3)]);
         }
     }

@@ -170,7 +170,7 @@ fn a_promise_is_given_again_without_a_persist_and_no_lower_one_is() {
 }
 
 #[test]
-fn what_is_accepted_is_durable_before_it_is_acknowledged() {
+fn an_accepted_command_is_durable_before_it_is_acknowledged() {
     check(
         &config(B),
         &durable(ballot(1, A), &[]),
@@ -205,7 +205,7 @@ fn an_acceptor_that_missed_phase_1_promises_what_it_accepts_in_one_fact() {
 }
 
 #[test]
-fn what_was_accepted_already_is_acknowledged_again_and_only_the_rest_is_written() {
+fn a_repeated_command_is_acknowledged_again_and_only_new_ones_are_written() {
     let leader = ballot(1, A);
     check_after(
         &config(B),
@@ -459,7 +459,7 @@ fn a_leader_that_hears_no_quorum_gives_up() {
 }
 
 #[test]
-fn a_leader_refuses_for_good_what_finds_no_place_to_wait() {
+fn a_leader_with_a_full_queue_definitely_refuses_a_request() {
     let config = Config {
         window: 1,
         waiting_max: 1,
@@ -498,7 +498,7 @@ fn a_leader_refuses_for_good_what_finds_no_place_to_wait() {
 }
 
 #[test]
-fn a_node_that_knows_no_leader_refuses_for_good_and_another_redirects() {
+fn a_node_refuses_a_request_until_it_knows_a_leader_and_then_redirects() {
     check(
         &config(B),
         &Durable::default(),
@@ -555,7 +555,7 @@ fn a_node_that_recovers_knows_what_its_snapshot_shows_and_waits_for_a_leader() {
 }
 
 #[test]
-fn a_node_that_recovers_keeps_its_word() {
+fn a_recovered_node_keeps_its_promise() {
     check(
         &config(B),
         &compacted(),

@@ -6,12 +6,12 @@ use tribunal_search::report::Verdict;
 use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 
 #[test]
-fn the_first_wrong_versions_break_their_properties() {
-    catalogue::the_first_wrong_versions_break_their_properties::<PaxosSystem>();
+fn the_first_seeded_bugs_break_their_properties() {
+    catalogue::the_first_seeded_bugs_break_their_properties::<PaxosSystem>();
 }
 
 #[test]
-fn a_lease_that_nobody_could_trust_is_refused() {
+fn a_lease_that_is_too_short_for_the_drift_is_refused() {
     let bounds = with::<PaxosSystem>(PaxosSystem::default_bounds(), "lease", 2);
     let why = PaxosSystem::refuses(&bounds).expect("a reason");
     assert!(why.contains("because clocks can differ"), "{why}");
@@ -90,8 +90,8 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
-        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<PaxosSystem>();
+    fn early_messages_are_seen_only_where_persists_take_time() {
+        catalogue::early_messages_are_seen_only_where_persists_take_time::<PaxosSystem>();
     }
 
     /// A read under a lease is correct while no clock drifts further than the state machine
@@ -131,7 +131,7 @@ mod long_sweeps {
     /// properties are checked.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn what_is_applied_and_compacted_at_once_is_judged_too() {
+    fn a_command_that_is_applied_and_compacted_at_once_is_checked_too() {
         let compacting = |limits: &[(Limit, u8)], settings: &[(&str, u8)]| {
             let bounds = PaxosSystem::default_bounds().with(Limit::Crashes, 0);
             let bounds = limits.iter().fold(bounds, |bounds, (limit, amount)| {
@@ -167,7 +167,7 @@ mod long_sweeps {
     /// The hint must not blame a message that the correct version sends just as early.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn only_what_is_said_too_early_is_pointed_at() {
+    fn only_a_message_sent_too_early_gets_a_hint() {
         let hint = |name: &str| {
             let mut bugs = PaxosSystem::bugs().iter();
             let bug = bugs.find(|bug| bug.name == name).expect(name);
@@ -191,7 +191,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn every_wrong_version_breaks_its_property() {
-        catalogue::every_wrong_version_breaks_its_property::<PaxosSystem>();
+    fn every_seeded_bug_breaks_its_property() {
+        catalogue::every_seeded_bug_breaks_its_property::<PaxosSystem>();
     }
 }

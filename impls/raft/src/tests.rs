@@ -421,7 +421,7 @@ fn a_leader_that_steps_down_answers_what_it_had_accepted_with_unknown() {
 }
 
 #[test]
-fn a_node_without_a_leader_refuses_for_good() {
+fn a_node_without_a_leader_definitely_refuses_a_request() {
     check(
         &config(B),
         &Durable::default(),

@@ -27,8 +27,8 @@ fn breaks(bug: &str, property: &str, options: CheckOptions) -> bool {
 }
 
 #[test]
-fn the_first_wrong_versions_break_their_properties() {
-    catalogue::the_first_wrong_versions_break_their_properties::<RaftSystem>();
+fn the_first_seeded_bugs_break_their_properties() {
+    catalogue::the_first_seeded_bugs_break_their_properties::<RaftSystem>();
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_snapshot_that_shows_anything_but_what_was_committed_is_refuted() {
 }
 
 #[test]
-fn what_a_read_showed_must_be_durable_too() {
+fn a_value_that_a_read_returned_must_be_durable_too() {
     let bounds = Bounds::of(3)
         .with(Limit::Elections, 1)
         .with(Limit::Reads, 1);
@@ -119,7 +119,7 @@ fn a_commit_needs_a_majority_also_where_the_members_may_change() {
 }
 
 #[test]
-fn a_cluster_of_one_is_valid_though_nobody_hears_it() {
+fn a_cluster_of_one_node_is_valid() {
     let mut bounds = RaftSystem::default_bounds()
         .with(Limit::Duplicates, 1)
         .with(Limit::Changes, 1)
@@ -244,8 +244,8 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
-        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftSystem>();
+    fn early_messages_are_seen_only_where_persists_take_time() {
+        catalogue::early_messages_are_seen_only_where_persists_take_time::<RaftSystem>();
     }
 }
 
@@ -264,8 +264,8 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn every_wrong_version_breaks_its_property() {
-        catalogue::every_wrong_version_breaks_its_property::<RaftSystem>();
+    fn every_seeded_bug_breaks_its_property() {
+        catalogue::every_seeded_bug_breaks_its_property::<RaftSystem>();
     }
 
     /// Covers logs that nodes compact by themselves, and that begin where the snapshot ends or one

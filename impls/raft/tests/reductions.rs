@@ -133,7 +133,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn two_nodes_reach_the_same() {
+    fn reductions_keep_the_reachable_states_of_two_nodes() {
         let all = [
             (Limit::Elections, 2),
             (Limit::Operations, 1),
@@ -145,7 +145,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn right_stays_right_and_wrong_stays_wrong() {
+    fn reductions_change_no_verdict() {
         let votes = [
             (Limit::Elections, 2),
             (Limit::Crashes, 1),
@@ -181,7 +181,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn three_nodes_reach_the_same() {
+    fn reductions_keep_the_reachable_states_of_three_nodes() {
         let one_leader = [
             (Limit::Elections, 1),
             (Limit::Operations, 1),
@@ -197,7 +197,7 @@ mod long_sweeps {
     /// room for them. That reduction is therefore on in every variant.
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn three_nodes_reach_the_same_through_a_full_network() {
+    fn reductions_keep_the_reachable_states_of_three_nodes_with_a_full_network() {
         let at_once = |(name, reductions)| {
             let reductions = Reductions {
                 at_once: true,

@@ -44,7 +44,7 @@ fn both_hosts_and_every_salt_see_the_same_states() {
 }
 
 #[test]
-fn every_wrong_version_is_refuted_by_a_shortest_path() {
+fn every_seeded_bug_is_refuted_by_a_shortest_path() {
     for (name, length) in [("tla-tcommit", 3), ("tla-two-phase", 5)] {
         for bug in named(name).bugs() {
             assert_eq!(bug.check_args, ["--nodes", "3"]);
@@ -78,7 +78,7 @@ fn one_node_is_enough_to_reach_every_goal() {
 }
 
 #[test]
-fn what_these_models_do_not_have_is_refused() {
+fn options_that_these_models_lack_are_refused() {
     let refused = |options: CheckOptions| {
         let error = check("tla-two-phase", &options).expect_err("refused");
         assert!(error.is_usage(), "{error}");

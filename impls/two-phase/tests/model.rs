@@ -7,13 +7,13 @@ use tribunal_search::{Bounds, CheckOptions, Granularity, Limit, ModelSystem};
 use tribunal_two_phase::model::TwoPhaseSystem;
 
 #[test]
-fn the_first_wrong_versions_break_their_properties() {
-    catalogue::the_first_wrong_versions_break_their_properties::<TwoPhaseSystem>();
+fn the_first_seeded_bugs_break_their_properties() {
+    catalogue::the_first_seeded_bugs_break_their_properties::<TwoPhaseSystem>();
 }
 
 #[test]
-fn each_property_is_broken_by_a_wrong_version() {
-    catalogue::each_property_is_broken_by_a_wrong_version::<TwoPhaseSystem>(&[
+fn each_property_is_broken_by_a_seeded_bug() {
+    catalogue::each_property_is_broken_by_a_seeded_bug::<TwoPhaseSystem>(&[
         ("Blocked Stays Blocked", "uncertain-participant-decides"),
         ("Counted Replies Are True", "transaction-names-reused"),
         ("Participants Know The Truth", "readers-are-asked"),
@@ -116,13 +116,13 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn every_wrong_version_breaks_its_property() {
-        catalogue::every_wrong_version_breaks_its_property::<TwoPhaseSystem>();
+    fn every_seeded_bug_breaks_its_property() {
+        catalogue::every_seeded_bug_breaks_its_property::<TwoPhaseSystem>();
     }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
-        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<TwoPhaseSystem>();
+    fn early_messages_are_seen_only_where_persists_take_time() {
+        catalogue::early_messages_are_seen_only_where_persists_take_time::<TwoPhaseSystem>();
     }
 }

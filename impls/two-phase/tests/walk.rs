@@ -9,9 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tribunal_machine::{NodeId, Outcome};
-use tribunal_two_phase::{
-    BUGS, Committed, Mode, OpResult as Read, Record, TwoPhase, TxnId, Value,
-};
+use tribunal_two_phase::{BUGS, Committed, Mode, OpResult as Read, Record, TwoPhase, TxnId, Value};
 
 use super::Draw;
 use crate::scripts::cluster::{Cluster, Event};
@@ -376,7 +374,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn walks_miss_the_wrong_versions_that_they_are_known_to_miss() {
+    fn walks_miss_the_seeded_bugs_that_they_are_known_to_miss() {
         assert_eq!(missed(|name| NOT_FOUND.contains(&name)), NOT_FOUND);
     }
 
@@ -414,7 +412,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn walks_find_the_wrong_versions_of_two_phase_commit() {
+    fn walks_find_the_seeded_bugs_of_two_phase_commit() {
         assert_eq!(missed(|name| !NOT_FOUND.contains(&name)), [""; 0]);
     }
 }

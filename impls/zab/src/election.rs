@@ -520,7 +520,7 @@ mod tests {
     }
 
     #[test]
-    fn a_better_vote_is_given_time_unless_everybody_was_heard() {
+    fn a_node_waits_for_a_better_vote_unless_it_has_heard_every_voter() {
         let own = vote(1, 1, A);
         let (_, effects) = hears(A, Some(own), true, &[(B, looks(1, own))]);
         assert_eq!(effects, [Effect::Wait]);

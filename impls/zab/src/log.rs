@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_between_excludes_the_first_and_includes_the_last() {
+    fn a_range_excludes_its_first_zxid_and_includes_its_last() {
         let history = history(&[zxid(1, 1), zxid(1, 2), zxid(3, 1)]);
         let between = |after, to| zxids(history.between(after, to));
         assert_eq!(between(zxid(1, 1), zxid(3, 1)), [zxid(1, 2), zxid(3, 1)]);

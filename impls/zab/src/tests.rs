@@ -220,7 +220,7 @@ fn an_epoch_that_was_promised_to_another_leader_does_not_count() {
 }
 
 #[test]
-fn a_wrong_version_counts_a_promise_that_was_given_to_another_leader() {
+fn a_seeded_bug_counts_a_promise_that_was_given_to_another_leader() {
     let config = Config {
         bug: Some(Wrong::EpochPromisedTwice),
         ..config(B)
@@ -249,7 +249,7 @@ fn a_wrong_version_counts_a_promise_that_was_given_to_another_leader() {
 }
 
 #[test]
-fn a_node_keeps_its_word_over_a_restart() {
+fn a_node_keeps_its_promise_over_a_restart() {
     check(
         &config(B),
         &durable(3, 1, &[]),
@@ -356,7 +356,7 @@ fn a_leader_makes_way_if_a_later_epoch_was_promised() {
 }
 
 #[test]
-fn what_answers_an_earlier_attempt_to_follow_is_not_heard() {
+fn a_reply_to_an_earlier_attempt_to_follow_is_ignored() {
     let mut before = following();
     // The node starts another election without a broken session, and finds the same leader.
     before.push(Input::Timer(Timer::Election));

@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_zxid_and_its_number_stand_in_the_same_order() {
+    fn zxids_and_their_numbers_have_the_same_order() {
         let zxid = |epoch, counter| Zxid { epoch, counter };
         let ordered = [zxid(0, 0), zxid(1, 1), zxid(1, u32::MAX), zxid(2, 0)];
         assert!(ordered.is_sorted());

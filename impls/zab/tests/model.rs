@@ -7,8 +7,8 @@ use tribunal_search::{Bounds, CheckOptions, Limit};
 use tribunal_zab::model::ZabSystem;
 
 #[test]
-fn each_property_is_broken_by_a_wrong_version() {
-    catalogue::each_property_is_broken_by_a_wrong_version::<ZabSystem>(&[
+fn each_property_is_broken_by_a_seeded_bug() {
+    catalogue::each_property_is_broken_by_a_seeded_bug::<ZabSystem>(&[
         ("Counted Copies Exist", "ack-before-log-sync"),
         ("Counted Promises Were Made", "epoch-from-log-files-only"),
         (
@@ -57,8 +57,8 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn what_is_sent_before_it_is_durable_is_seen_only_where_persists_take_time() {
-        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<ZabSystem>();
+    fn early_messages_are_seen_only_where_persists_take_time() {
+        catalogue::early_messages_are_seen_only_where_persists_take_time::<ZabSystem>();
     }
 }
 
@@ -83,7 +83,7 @@ mod sweeps {
     /// exhaust their counter, a server's elections and quorum checks, local reads, and compaction.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_the_shipped_bounds_leave_out_has_this_many_states() {
+    fn configurations_outside_the_shipped_bounds_have_this_many_states() {
         let bounds = |nodes| Bounds::of(nodes).with(Limit::Operations, 1);
         let two = bounds(2).with(Limit::Elections, 1).with(Limit::Crashes, 1);
         let as_a_server = with::<ZabSystem>(two.with(Limit::Timers, 2), "settle-late", 1);
@@ -118,7 +118,7 @@ mod core_sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn every_wrong_version_breaks_its_property() {
-        catalogue::every_wrong_version_breaks_its_property::<ZabSystem>();
+    fn every_seeded_bug_breaks_its_property() {
+        catalogue::every_seeded_bug_breaks_its_property::<ZabSystem>();
     }
 }

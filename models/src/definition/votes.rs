@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_learned_must_be_chosen() {
+    fn a_learned_value_must_be_chosen() {
         let (votes, _) = votes(&[(1, 'x', &[1]), (2, 'y', &[2, 3])]);
         let learned = |value| votes.judge_learned(1, &value, NodeId(1), &three());
         assert!(learned('y').is_ok());

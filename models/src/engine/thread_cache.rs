@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_stays_and_is_never_taken_for_another() {
+    fn a_slot_keeps_its_latest_entry_and_never_returns_that_of_another_key() {
         let mut recent = DirectCache::new(4);
         let other = 7 + 4;
         assert_eq!(recent.get(7, || "one"), &"one");

@@ -352,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_files_is_known_as_well() {
+    fn spilled_fingerprints_are_still_known() {
         let folder = tempfile::tempdir().expect("a folder");
         let spill = SpillConfig {
             folder: folder.path().to_owned(),

@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_judged_is_no_part_of_a_history() {
+    fn the_state_of_the_checker_does_not_affect_the_equality_of_histories() {
         let open = |indices: [usize; 2]| {
             let mut history = planned(3);
             for index in indices {

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_is_not_computed_again() {
+    fn a_memoised_result_is_not_computed_again() {
         assert_eq!(computed_by_two_threads(&MemoTable::new(2)), 2);
         // 3 and 4, and 3 once more by the other thread.
         assert_eq!(computed_by_two_threads(&MemoTable::new(1)), 3);

@@ -566,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_sent_on_a_session_before_the_sender_is_told_of_it() {
+    fn nothing_is_sent_on_a_session_before_the_sender_is_notified_of_it() {
         let mut network = Network::new(2, Assumptions::of::<TwoPhase>().links);
         network.crash(A);
         assert_eq!(

@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn of_equal_sides_the_named_one_is_away() {
+    fn the_named_side_is_away_if_both_sides_are_equal() {
         assert_eq!(away(2, &[(1, 2)], &[], &[1]), [1]);
         assert_eq!(away(2, &[(1, 2)], &[], &[2]), [2]);
     }

@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_named_is_damaged_and_can_be_mended() {
+    fn only_the_named_files_are_damaged_and_they_can_be_repaired() {
         for how in &[Damage::Flip, Damage::Cut, Damage::Delete] {
             let (folder, of) = data();
             let file = of.folder.join("wal/1");
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_written_since_stays() {
+    fn a_repair_keeps_a_file_that_was_written_after_the_damage() {
         for how in &[Damage::Flip, Damage::Cut, Damage::Delete] {
             let (_folder, of) = data();
             let (damaged, _) = damage(&of, *how, 3).unwrap();

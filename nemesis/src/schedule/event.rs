@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn an_event_stands_beside_the_time_or_in_its_place() {
+    fn an_event_may_accompany_the_time_or_replace_it() {
         let leader = |leads| TriggerEvent::Leader(leads);
         for (when, at, after) in [
             (r#""after":{"ok":500},"#, 0, TriggerEvent::Ok(500)),
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_never_comes_is_refused_where_it_stands() {
+    fn an_impossible_event_is_refused_with_its_place() {
         for (when, why) in [
             (
                 "",

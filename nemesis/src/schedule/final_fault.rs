@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_others_could_not_do_without_is_refused() {
+    fn a_last_fault_that_the_other_nodes_cannot_survive_is_refused() {
         let refused = |last: &str| {
             let text = format!("{{\"faults\": [],\n  \"last\": {last}}}");
             let read = Schedule::parse(Path::new("s.json"), &text, 4);

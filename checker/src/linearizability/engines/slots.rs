@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slots_beyond_a_word_are_told_apart() {
+    fn a_slot_set_holds_slots_beyond_one_word() {
         let mut all: Box<[u64]> = SlotSet::empty(200);
         let mut some: Box<[u64]> = SlotSet::empty(200);
         for slot in [0, 63, 64, 199] {

@@ -98,7 +98,7 @@ fn a_transfer_that_failed_explains_nothing() {
 }
 
 #[test]
-fn what_accounts_hold_and_may_hold_can_be_said() {
+fn options_set_the_initial_balances_and_allow_negative_ones() {
     let overdrawn = bank(Kind::Ok, map(&[("0", 23), ("1", -3)]));
     let verdict = |options| check(&overdrawn, &options).expect("a bank").verdict;
     let allowed = Options {
@@ -178,7 +178,7 @@ fn no_transfer_takes_money_that_is_not_there() {
 }
 
 #[test]
-fn reads_agree_on_what_there_was_at_first() {
+fn reads_must_agree_on_the_initial_balances() {
     for (text, expected) in [
         ("&read 1,2; read 0,3", "no-order"),
         ("&read 1,2; &move 0,1,1; read 0,3", "valid"),
@@ -206,7 +206,7 @@ fn a_snapshot_may_be_old_but_was_there() {
 }
 
 #[test]
-fn what_cannot_be_judged_is_refused() {
+fn a_malformed_history_is_refused() {
     let refused = |history: History, expected: Expect| {
         let error = check(&history, &Options::default()).expect_err("refused");
         expected.assert_eq(&error.to_string());

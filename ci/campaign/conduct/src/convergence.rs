@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_busy_host_does_not_explain_replicas_that_stand_still() {
+    async fn a_busy_host_does_not_explain_replicas_without_progress() {
         assert_eq!(wait(600, |_| 61).await, (false, true, 205));
     }
 

@@ -215,7 +215,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_later_read_may_still_find_is_no_violation_yet() {
+    fn an_element_that_a_later_read_may_find_is_no_violation_yet() {
         let log = json!([
             [["send", 1, 10, 0], ["send", 1, 11, 1], ["poll", 1, 0, []]],
             [["poll", 1, 0, [[0, 10], [1, 11]]]],

@@ -445,7 +445,7 @@ mod tests {
     use crate::testing::drawn;
 
     #[test]
-    fn a_package_stands_for_its_faults_in_flags_and_files() {
+    fn a_package_expands_to_its_faults_in_flags_and_files() {
         let faults: FaultsArg = "kill,packet".parse().unwrap();
         let listed: FaultsArg = serde_json::from_str(r#"["kill", "packet"]"#).unwrap();
         let expected = [&[FaultKind::Kill], FaultKind::ON_PACKETS].concat();

@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn of_runs_begun_at_once_latest_never_goes_back() {
+    fn the_latest_link_never_goes_back_when_runs_begin_at_once() {
         let out = tempfile::tempdir().unwrap();
         let number = |path: &Path| {
             let name = path.file_name().unwrap().to_string_lossy().into_owned();

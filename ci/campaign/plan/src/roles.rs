@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_role_that_no_node_has_is_refused_with_what_there_is() {
+    fn a_role_that_no_node_has_is_refused_with_the_alternatives() {
         let transactions = &[Role::Coordinator, Role::Prepared][..];
         let refused = |targets: &str, shapes: &str, known: &[Role]| {
             let draw = FaultOptions {
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scheduled_role_that_no_node_has_is_refused_with_what_there_is() {
+    fn a_scheduled_role_that_no_node_has_is_refused_with_the_alternatives() {
         let path = Path::new("s.json");
         let refused = |fault: &str, known: &[Role]| {
             let text = format!(r#"{{"faults": [{{"at":"1.5s","for":"1s",{fault}}}]}}"#);

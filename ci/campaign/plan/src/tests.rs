@@ -99,7 +99,7 @@ fn a_role_that_the_system_lacks_is_refused_up_front() {
 }
 
 #[test]
-fn random_faults_wait_for_a_slow_system_where_nobody_sets_a_pace() {
+fn random_faults_wait_for_a_slow_system_unless_the_user_sets_a_pace() {
     // Returns whether the faults wait, and how much longer they are.
     let paced = |system: &str, start: u64, mut fields: Value| {
         (fields["system"], fields["seed"]) = (system.into(), 5.into());
@@ -255,7 +255,7 @@ fn an_option_for_other_faults_is_refused_with_advice() {
 }
 
 #[test]
-fn what_only_some_systems_can_do_is_asked_for_by_name() {
+fn faults_that_need_special_support_are_not_defaults() {
     let usual = planned("mvcc", 5).faults.kinds;
     assert_eq!(usual.to_string(), "kill,pause,partition,held-links");
     assert!(usual.0.iter().all(|kind| kind.info().needs.is_none()));

@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_run_cannot_have_is_refused() {
+    fn an_unsupported_size_pressure_or_maintenance_is_refused() {
         for (fields, expected) in [
             (
                 json!({ "system": "raft", "sizes": "large" }),

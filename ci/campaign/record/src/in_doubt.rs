@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_hears_from_the_coordinator_is_not_blocked() {
+    fn a_node_that_hears_from_the_coordinator_is_not_blocked() {
         let doubts = watched(&[
             (3, &[], 0..1_100),
             (1, &["a"], 100..900),

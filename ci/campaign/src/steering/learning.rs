@@ -443,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn of_partitions_at_once_only_the_first_is_a_try() {
+    fn only_the_first_of_overlapping_partitions_counts_as_a_try() {
         let cut = |id: u64, began: u64| {
             let report = json!({
                 "id": id, "fault": "partition", "shape": null, "targets": ["n1"],

@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn all_come_in_the_middle_of_a_short_soak_and_one_at_a_time_later() {
+    fn stretches_come_together_in_a_short_soak_and_one_at_a_time_later() {
         let due_minutes = |limit: u64| {
             let minutes = |count: u64| Duration::from_secs(60 * count);
             let mut queue = StretchQueue::new(0, minutes(limit));

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_called_what_it_was_and_whom_it_hit() {
+    fn the_label_of_a_fault_has_its_kind_and_its_targets() {
         let history = history(
             r#"{"index":0,"time":5,"process":"nemesis","type":"info","f":"partition","value":{"edge":"begin","shape":"isolate-leader","targets":["n1"]},"fault":0}
 {"index":1,"time":6,"process":"nemesis","type":"info","f":"bump-clock","value":"n2"}

@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn labels_say_what_was_asked_and_what_was_told() {
+    fn a_label_shows_the_request_and_the_response() {
         let pair = Value::List(vec![1.into(), Value::Null]);
         for (f, argument, outcome, wanted) in [
             ("write", 3.into(), Outcome::Ok(3.into()), "write 3"),

@@ -92,7 +92,7 @@ fn a_page_shows_the_operations_and_the_furthest_order() {
 }
 
 #[test]
-fn what_a_history_holds_is_never_markup() {
+fn the_text_of_a_history_is_never_markup() {
     let evil = "</script><script>alert(1)</script><!-- {{script}} & \u{2028}\"'é";
     let value = serde_json::to_string(evil).expect("a text");
     let about = || PageInfo {
@@ -199,7 +199,7 @@ fn transactions_are_boxes_with_an_edge_to_the_next() {
 }
 
 #[test]
-fn of_a_long_history_the_end_is_on_the_page() {
+fn the_page_shows_the_end_of_a_long_history() {
     let mut lines = String::new();
     let mut line = |index: u64, process: u64, kind: &str, f: &str, value: &str| {
         lines += &format!(
@@ -243,7 +243,7 @@ fn only_a_page_is_written_over() {
 }
 
 #[test]
-fn what_failed_is_silent_unless_it_observed_something() {
+fn a_failed_operation_is_silent_unless_it_observed_something() {
     let failed = r#"{"index":7,"time":7000,"process":3,"type":"invoke","f":"cas","value":[9,2]}
 {"index":8,"time":8000,"process":3,"type":"fail","f":"cas","value":[9,2]}
 {"index":9,"time":9000,"process":4,"type":"invoke","f":"read"}

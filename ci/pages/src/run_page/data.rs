@@ -455,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn of_very_many_the_slow_ones_and_those_around_faults_stay() {
+    fn a_sample_of_many_operations_keeps_the_slow_ones() {
         let mut all: Vec<PlotOp> = (0..1_000_000)
             .map(|at| operation(at * 1_000_000, 1_000))
             .collect();
@@ -522,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_is_one_that_no_fault_explains_and_that_somebody_met() {
+    fn an_outage_needs_an_unserved_request_and_no_fault_that_explains_it() {
         let second = 1_000_000_000;
         // Operations succeed at 1, 3, 9 and 15 s. A client sends a request at 4 s, and none does
         // between 9 and 14 s.

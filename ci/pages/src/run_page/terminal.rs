@@ -404,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_stand_under_what_they_did() {
+    fn a_fault_is_drawn_below_the_outage_that_it_caused() {
         let part = |ok| TimeBucket {
             ok,
             p95: 1_000,

@@ -39,7 +39,7 @@ fn alone<'a>(f: &'a str, value: &'a str, answer: &'a str) -> [(u64, &'a str, &'a
 }
 
 #[test]
-fn what_a_read_returned_is_called_stale_only_if_it_was_replaced() {
+fn a_read_is_called_stale_only_if_its_value_was_replaced() {
     let (five, seven) = (alone("write", "5", "5"), alone("write", "7", "7"));
     let read = alone("read", "null", "5");
     assert_eq!(
@@ -114,7 +114,7 @@ fn a_lock_has_two_holders_only_if_none_may_have_released_it() {
 }
 
 #[test]
-fn what_is_held_or_counted_can_be_lost() {
+fn lost_locks_and_wrong_counts_are_diagnosed() {
     let lock = [
         alone("acquire", "null", "true"),
         alone("release", "null", "false"),
@@ -154,7 +154,7 @@ fn an_element_is_delivered_twice_if_it_was_added_once() {
 }
 
 #[test]
-fn an_element_is_missing_if_nobody_removed_it() {
+fn an_element_is_missing_if_no_client_removed_it() {
     let events = [
         alone("add", "4", "4"),
         alone("add", "5", "5"),

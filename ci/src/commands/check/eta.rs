@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_is_known_once_every_search_was_made() {
+    fn the_time_left_is_known_once_every_search_has_run_before() {
         let cache = tempfile::tempdir().unwrap();
         let before = || EtaCache::with_cache(Some(cache.path().to_owned()));
         let left = |commands: &[&str], index| {

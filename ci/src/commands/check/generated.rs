@@ -542,7 +542,7 @@ mod tests {
 
     /// These combinations once refuted a correct protocol.
     #[test]
-    fn what_no_system_promises_is_not_asked_of_it() {
+    fn damage_that_a_system_does_not_promise_to_survive_is_not_injected() {
         let system = tribunal_catalog::model("erasure").unwrap();
         let alone = request("erasure --damages=1 --set=keepers=1 --host=atomic");
         let options = alone.unwrap().options;

@@ -662,7 +662,7 @@ mod tests {
     use crate::commands::check::tests::request;
 
     #[test]
-    fn what_a_simulation_refutes_is_refuted_and_shown_by_its_seed() {
+    fn a_violation_from_a_simulation_is_reported_with_its_seed() {
         let system = tribunal_catalog::model("raft").unwrap();
         let bounds = system.default_bounds().with(Limit::Elections, 0);
         let bounds = bounds.with(Limit::Operations, 0).with(Limit::Crashes, 0);

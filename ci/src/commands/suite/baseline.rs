@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn of_what_must_be_refuted_only_the_time_counts() {
+    fn an_entry_that_must_be_refuted_is_compared_only_by_time() {
         let of = |seconds: f64, states: u64| {
             let states = serde_json::json!({ "unique": states });
             let answer = serde_json::json!({ "seconds": seconds, "states": states });

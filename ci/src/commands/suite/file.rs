@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_out_is_as_usual() {
+    fn omitted_fields_have_their_defaults() {
         let text = "[[entry]]\nname = \"a\"\ncommand = [\"check\", \"raft\"]\n";
         let entries = read_text(text).unwrap();
         assert_eq!(
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn of_fewer_seeds_as_great_a_share_must_come_to_the_verdict() {
+    fn the_required_number_of_seeds_shrinks_with_the_range() {
         let text = "[[entry]]\nname = \"a\"\ncommand = [\"run\", \"raft\"]\nseeds = \"1..30\"\n";
         for (least, most, expected) in [(24, 5, Some(4)), (0, 5, Some(0)), (24, 40, Some(24))] {
             let more = format!("every_seed = true\nat_least = {least}\n");

@@ -453,7 +453,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn where_nothing_is_expected_every_seed_must_come_to_an_answer() {
+    fn every_seed_needs_a_verdict_even_if_none_must_meet_the_expectation() {
         let [valid, unknown, invalid] =
             [Conclusion::Valid, Conclusion::Unknown, Conclusion::Invalid].map(Ending::Verdict);
         for (least, verdicts, is_met, is_lost) in [

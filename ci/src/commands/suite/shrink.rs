@@ -159,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_left_is_told_with_its_command_and_what_came_to_nothing_with_its_run() {
+    fn a_shrunk_failure_shows_its_command_and_an_unshrunk_one_its_run() {
         let output = |failure: Option<&str>, report: Value| ChildOutput {
             report: serde_json::from_value(report).unwrap(),
             failure: failure.map(str::to_owned),

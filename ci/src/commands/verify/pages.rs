@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_written_is_refused_beforehand() {
+    fn an_unwritable_page_is_refused_beforehand() {
         let folder = tempfile::tempdir().expect("a folder");
         let inputs = paths(&["a.jsonl", "b.jsonl"]);
         let history = folder.path().join("a.jsonl");

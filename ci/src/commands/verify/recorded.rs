@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_run_saw_beside_its_history_is_named() {
+    fn a_violation_that_a_run_saw_outside_its_history_is_named() {
         let folder = recorded("invalid", "valid", "invalid");
         let recorded = RecordedRun::read(folder.path(), Conclusion::Valid).unwrap();
         let differs = recorded.differs.unwrap();
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_seen_beyond_a_contract_is_no_finding_later_either() {
+    fn a_violation_beyond_the_contract_stays_unknown_in_a_later_check() {
         let folder = recorded("unknown", "unknown", "valid");
         let path = folder.path().join(VERDICT);
         let text = fs::read_to_string(&path).unwrap();

@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_what_serde_json_writes() {
+    fn the_output_equals_that_of_serde_json() {
         let object = json!({
             "a \"quoted\" {name}\\": [1, -2.5, null, true, [], {}, [[]]],
             "empty": {}, "text": "a, b: [c]\\", "deep": { "er": [{ "x": "é\n" }] },

@@ -138,7 +138,7 @@ fn a_power_loss_takes_a_new_file_from_a_mount_that_a_test_shares() {
 
 #[test]
 #[ignore = "needs Docker: run by .ci/run all"]
-fn a_suite_that_trips_over_its_leftovers_convicts_nobody() {
+fn a_suite_that_fails_on_its_own_leftovers_makes_the_run_unknown() {
     let project =
         Project::new("services: { web: { image: '${IMAGE}', command: httpd -f, expose: [80] } }");
     project.write(

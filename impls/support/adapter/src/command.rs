@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_command_said_last_is_kept_with_how_it_ended() {
+    async fn the_last_lines_of_a_command_are_kept_with_its_exit_status() {
         let failed = done("echo 1; echo 2; echo 3; echo 4 >&2; exit 7").await;
         assert!(!failed.is_well);
         assert_eq!(failed.last, ["2", "3", "4"]);

@@ -215,7 +215,7 @@ mod tests {
     use crate::toml_fields::read;
 
     #[test]
-    fn a_mistake_is_told_with_what_is_allowed() {
+    fn a_mistake_is_reported_with_the_allowed_values() {
         for (text, expected) in [
             (
                 "stands = { kill = 1 }",

@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_shares_most_letters_is_proposed() {
+    fn only_a_name_that_shares_most_letters_is_proposed() {
         let known = [
             "kill", "list", "replay", "run", "set", "timers", "verify", "pre-vote",
         ];

@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_common_servers_write_is_read() {
+    fn the_timestamps_of_common_servers_are_read() {
         // 2026-12-20T08:12:13Z.
         let second = 1_797_754_333_000.0;
         for (line, millis) in [
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_year_that_is_not_told_is_the_nearest() {
+    fn a_missing_year_is_the_nearest_one() {
         let new_year = from_iso("2027-01-01 00:00:01").unwrap();
         assert_eq!(
             parse_time("Dec 31 23:59:59 x", new_year),

@@ -404,7 +404,7 @@ command = ["sh", "{here}/driver"]
     }
 
     #[test]
-    fn what_is_left_out_is_as_usual() {
+    fn omitted_fields_have_their_defaults() {
         let says = read(WHOLE).unwrap().says;
         assert_eq!((says.nodes.count(), says.client.processes.0), (3, 1));
         assert_eq!(says.node.leader, None);
@@ -514,7 +514,7 @@ command = ["sh", "{here}/driver"]
     }
 
     #[test]
-    fn what_a_client_can_do_that_comes_with_the_program_need_not_be_said() {
+    fn the_operations_of_a_built_in_client_need_not_be_listed() {
         let speaks = WHOLE.replace(
             "command = [\"sh\", \"{here}/driver\"]",
             "speaks = \"postgres\"",
@@ -612,7 +612,7 @@ command = ["sh", "driver"]
     }
 
     #[test]
-    fn what_does_not_fit_where_nodes_run_is_refused_with_its_place() {
+    fn a_key_that_does_not_fit_local_or_remote_nodes_is_refused_with_its_place() {
         let here = WHOLE.replace("ports =", "kill = [\"sh\"]\nports =");
         let lone = ELSEWHERE.replace("kill =", "pause =");
         let no_table = ELSEWHERE.replace("[nodes]\nn1 = \"10.0.0.1\"\nn2 = \"localhost:7002\"", "");

@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn an_interpreter_stands_for_its_script() {
+    fn the_main_file_of_an_interpreter_is_its_script() {
         let file = tempfile::NamedTempFile::new().unwrap();
         let script = file.path().to_str().unwrap();
         for (program, arguments, expected) in [

@@ -220,7 +220,7 @@ mod tests {
     use crate::Manifest;
 
     #[test]
-    fn what_is_written_can_be_read() {
+    fn a_generated_manifest_can_be_read() {
         let folder = tempfile::tempdir().unwrap();
         for (name, driver) in [("one", Language::Python), ("other", Language::Rust)] {
             let folder = folder.path().join(name);

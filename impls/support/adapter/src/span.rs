@@ -71,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_span_is_refused() {
+    fn a_malformed_span_is_refused() {
         for wrong in [
             "",
             "s",

@@ -339,7 +339,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_what_toml_writes() {
+    fn writing_agrees_with_the_toml_crate() {
         let options = serde_json::json!({
             "bool": true, "float": 100.0, "list": ["a", "b"], "none": [], "number": -3,
             "text": "a \"quoted\" \\ text\nof 'two' lines é\t", "word": "x",
@@ -379,7 +379,7 @@ mod tests {
 
     /// Accepts and refuses the same texts as the crate `toml`, with the same positions.
     #[test]
-    fn it_is_what_toml_reads() {
+    fn reading_agrees_with_the_toml_crate() {
         for text in [
             "nodes = 3\nrate = 0.5\nretry = true\nfaults = [\"kill\"]",
             "net = \"proxy\"\nseed = 0x10",
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_closed_is_told_where_it_was_opened() {
+    fn an_unclosed_bracket_is_reported_where_it_was_opened() {
         let text = "nodes = 3\nfaults = [\"kill\"\nseed = 1\n";
         let error = read::<Every>(text).unwrap_err();
         assert_eq!(

@@ -73,7 +73,7 @@ mod tests {
     use super::find_unclosed;
 
     #[test]
-    fn what_is_not_closed_is_found_where_it_was_opened() {
+    fn an_unclosed_bracket_or_quote_is_found_where_it_was_opened() {
         for (text, found) in [
             ("a = [1, 2\nb = [3]\n", Some((4, '['))),
             ("a = { x = [1] \nb = 3\n", Some((4, '{'))),

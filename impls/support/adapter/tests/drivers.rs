@@ -45,7 +45,7 @@ fn serve() -> String {
 }
 
 #[tokio::test]
-async fn each_says_what_became_of_an_operation_and_keeps_its_connection() {
+async fn each_driver_reports_the_outcome_of_an_operation_and_keeps_its_connection() {
     let folder = tempfile::tempdir().unwrap();
     let python = folder.path().join("mine");
     skeleton::write(&python, "mine", Language::Python).unwrap();

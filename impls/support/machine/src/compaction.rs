@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn any_other_snapshot_stands_for_itself() {
+    fn a_snapshot_that_is_not_a_recipe_resolves_to_itself() {
         let parts = vec![Part::Other(RECIPE.to_vec())];
         let recorded = Snapshot { head: 3, parts };
         let since = [(1, &Call::Register)].into_iter();

@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn what_weighs_more_than_half_meets() {
+    fn quorums_with_more_than_half_of_the_weight_intersect() {
         let weights = BTreeMap::from([(NodeId(1), 3), (NodeId(2), 1), (NodeId(3), 1)]);
         let rule = |one, two| Rule::Weights {
             weights: weights.clone(),
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_is_no_member_is_not_counted() {
+    fn a_node_that_is_not_a_member_is_not_counted() {
         let quorums = Quorums::majorities(nodes(3));
         assert!(!quorums.is_quorum(Phase::One, &BTreeSet::from([NodeId(1), NodeId(9)])));
         assert!(quorums.meets_every(Phase::Two, &BTreeSet::from([NodeId(1), NodeId(2)])));

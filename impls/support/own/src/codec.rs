@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_enum_has_one_name() {
+    fn a_call_that_is_not_an_enum_has_one_name() {
         assert_eq!(encode_call(&7_u64), ("ask".to_owned(), Value::Int(7)));
         assert_eq!(decode_call::<u64>("ask", &Value::Int(7)), Ok(7));
         assert_eq!(call_names::<u64>(), ["ask"]);

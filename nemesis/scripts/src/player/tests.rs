@@ -97,7 +97,7 @@ async fn a_fault_with_a_limit_is_skipped_without_room_or_while_its_node_starts()
 }
 
 #[tokio::test(start_paused = true)]
-async fn any_node_stands_in_for_a_role_only_while_nobody_has_it() {
+async fn any_node_replaces_a_role_only_while_no_node_has_it() {
     assert_eq!(
         played("a = leader or any; pause a; b = leader or any; pause b").await,
         "0s pause n3; 0s pause n2; 0s heal n3; 0s heal n2"

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_gains_and_sways_as_it_is_told() {
+    fn a_clock_gains_and_sways_as_configured() {
         let second = 1_000_000_000;
         let at = |now| page::ahead(0, -500_000, 0, second, now);
         assert_eq!([at(0), at(second), at(3 * second)], [0, 0, -second]);

@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_announced_itself_dies_unless_it_is_taken_back() {
+    fn an_announced_process_dies_unless_the_guardian_forgets_it() {
         for taken_back in [false, true] {
             let mut sleeper = sleeper();
             let guardian = Guardian::new(MARK).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_guardian_that_is_gone_takes_nobody_with_it() {
+    fn a_dead_guardian_does_not_kill_a_process_that_announces_itself() {
         let mut guardian = Guardian::new(MARK).unwrap();
         let announcer = guardian.announcer().unwrap();
         guardian.shell.kill().unwrap();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_guarded_dies_when_the_pipe_closes_and_what_was_released_lives() {
+    fn guarded_processes_die_when_the_pipe_closes_and_released_ones_live() {
         let mut sleepers: Vec<Child> = (0..4).map(|_| sleeper()).collect();
         let guardian = Guardian::new(MARK).unwrap();
         for sleeper in &sleepers {

@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn an_exit_code_is_told() {
+    fn an_exit_code_is_reported() {
         let mut shell = Command::new("sh");
         let child = pid(&shell.args(["-c", "exit 254"]).spawn().unwrap());
         assert_eq!(reap(child), Exit::Code(254));

@@ -57,7 +57,7 @@ fn hits(fault: &ScheduledFault, node: Node) -> bool {
 }
 
 #[test]
-fn damage_always_hits_the_same_node_and_nobody_is_away_meanwhile() {
+fn damage_always_hits_the_same_node_and_no_node_is_away_meanwhile() {
     let kinds = [
         FaultKind::Damage,
         FaultKind::Kill,
@@ -107,7 +107,7 @@ fn the_same_inputs_give_the_same_bytes_and_they_can_be_read_back() {
 }
 
 #[test]
-fn only_what_is_allowed_is_drawn() {
+fn only_allowed_choices_are_drawn() {
     for seed in 0..300 {
         let mut options = ScheduleOptions::new(NOT_ON_PACKETS, LEADER, 5, Duration::from_secs(30));
         let output: crate::fault::CrashOutput = "send:vote-reply".parse().unwrap();
@@ -184,7 +184,7 @@ fn a_kind_of_fault_may_have_a_pace_of_its_own() {
 }
 
 #[test]
-fn everything_there_is_gets_drawn() {
+fn every_target_and_shape_gets_drawn() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
         let options = ScheduleOptions::new(FaultKind::DEFAULT, LEADER, 5, Duration::from_secs(20));
@@ -468,7 +468,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn of_roles_only_those_that_there_are_get_drawn() {
+    fn only_roles_that_the_system_has_get_drawn() {
         let all = |options: &ScheduleOptions| {
             let mut seen = std::collections::BTreeSet::new();
             for seed in 0..200 {
@@ -541,7 +541,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_is_asked_of_the_cluster_is_drawn_beside_everything_else() {
+    fn requests_to_the_cluster_are_drawn_without_changing_other_faults() {
         let asking = [
             FaultKind::Membership,
             FaultKind::Transfer,
@@ -564,7 +564,7 @@ mod sweeps {
     /// A schedule with turns is generated when the cluster is already running, so it must not fail.
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn whatever_can_be_drawn_can_take_turns() {
+    fn faults_that_can_be_drawn_can_also_take_turns() {
         for (seed, mut options) in asked().step_by(11) {
             options.interval = None;
             if seed % 5 == 0 {

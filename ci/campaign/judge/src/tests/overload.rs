@@ -103,7 +103,7 @@ fn a_wrong_answer_is_a_violation_on_any_machine() {
 }
 
 #[test]
-fn a_read_that_only_lags_is_excused_but_no_value_that_nobody_wrote() {
+fn a_lagging_read_is_excused_but_an_unwritten_value_is_not() {
     let stale = || run().course(|it| it.settlement = Settlement::Stalled);
     for (anomaly, run, expected) in [
         (Anomaly::NoOrder(None), stale(), &[Phase::FinalReads][..]),

@@ -198,7 +198,7 @@ fn a_fault_beyond_the_contract_excuses_nothing_that_was_certain_before_it() {
 }
 
 #[test]
-fn what_was_seen_and_is_not_in_the_history_leaves_no_run_valid() {
+fn evidence_outside_the_history_makes_the_run_unknown() {
     let live = LiveResult {
         violation: Some(LiveViolation {
             key: None,

@@ -155,7 +155,7 @@ fn the_seed_fixes_the_order_and_the_restart_comes_last() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn power_fails_by_default_only_where_stands_names_it() {
+fn power_fails_by_default_only_if_the_contract_names_power_loss() {
     let loses_power = |plan: &Plan, node| plan.kinds_for(node).contains(&FaultKind::PowerLoss);
     for (stands, expected) in [
         ("power-loss = 'one'", true),

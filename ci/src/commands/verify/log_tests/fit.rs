@@ -256,7 +256,7 @@ fn a_duration_of_zero_may_be_nearly_a_whole_unit() {
 }
 
 #[test]
-fn zeros_beside_times_with_fractions_may_be_whole_units() {
+fn zeros_next_to_times_with_fractions_may_be_whole_units() {
     let log = |stale_at: &str| {
         format!(
             "client,op,value,start,duration\na,write,1,1.25,0\na,write,2,5.25,0\nb,read,1,{stale_at},0\n"
@@ -324,7 +324,7 @@ fn zeros_of_counters_and_queues_may_be_unset() {
 }
 
 #[test]
-fn a_type_may_name_the_operation_beside_an_event() {
+fn a_type_may_name_the_operation_if_there_is_an_event_field() {
     let text = "client,type,event,value,ts_s
         a,write,start,1,1
         a,write,end,1,2

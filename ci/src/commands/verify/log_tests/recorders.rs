@@ -116,7 +116,7 @@ fn unset_fields_confirm_nothing() {
 }
 
 #[test]
-fn arguments_may_stand_in_an_object() {
+fn arguments_may_be_inside_an_object() {
     for (seen, wanted) in [(2, Valid), (1, Invalid)] {
         let inputs = calls(&[
             r#""op":"put","key":"x","input":{"value":1}"#,

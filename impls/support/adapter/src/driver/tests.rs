@@ -64,7 +64,7 @@ async fn answers_are_what_a_history_records() {
 }
 
 #[tokio::test]
-async fn what_was_read_is_recorded_though_the_read_named_accounts() {
+async fn the_result_of_a_read_is_recorded_even_if_the_read_named_accounts() {
     let folder = tempfile::tempdir().unwrap();
     let answers = r#"
         read -r l; echo '{"type":"ok","id":1,"value":{"7":10}}'
@@ -111,7 +111,7 @@ async fn a_driver_that_exits_leaves_open_operations_unknown_and_is_restarted() {
 }
 
 #[tokio::test]
-async fn what_it_must_not_write_is_shown() {
+async fn invalid_output_of_a_driver_is_shown() {
     let folder = tempfile::tempdir().unwrap();
     for (script, expected) in [
         (

@@ -337,7 +337,7 @@ mod tests {
     use crate::Manifest;
 
     #[test]
-    fn each_is_described_under_its_name() {
+    fn each_shipped_manifest_is_listed_under_its_name() {
         for (name, _) in MANIFESTS.iter().copied() {
             assert_eq!(Manifest::shipped(name).unwrap().unwrap().says.name.0, name);
         }

@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_takes_only_what_there_is() {
+    fn a_transfer_cannot_overdraw_its_account() {
         let text = r#"{"amount":3,"from":1,"to":2}"#;
         let txn = asked("transfer", text).unwrap();
         let micros: Vec<String> = txn.micros.iter().map(Value::to_string).collect();

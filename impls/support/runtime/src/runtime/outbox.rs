@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn what_gathers_leaves_together_and_in_order() {
+    fn queued_messages_leave_together_and_in_order() {
         let outbox = Outbox::new(WhenFull::DropsOldest);
         for part in ["one ", "two ", "three"] {
             outbox.push(None, part.into());
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn it_is_drained_once_the_kernel_has_everything() {
+    async fn the_outbox_is_drained_once_the_kernel_has_everything() {
         let outbox = Outbox::new(WhenFull::DropsOldest);
         outbox.push(None, vec![7; 2 * WRITE_MAX]);
         outbox.push(None, vec![8; 10]);

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn transactions_are_read_with_who_coordinates_them() {
+    fn transactions_are_read_with_their_coordinators() {
         let json = json!({ "undecided": 2, "in_doubt": { "7.n3.1": "n3" } });
         let expected = Transactions {
             undecided: 2,

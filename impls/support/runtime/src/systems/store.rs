@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_understood_is_refused_by_its_field() {
+    fn a_malformed_request_is_refused_and_its_field_is_named() {
         let cases = [
             (r#"{"type": "read"}"#, Code::MALFORMED_REQUEST, "`key`"),
             (

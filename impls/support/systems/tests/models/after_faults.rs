@@ -351,7 +351,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn the_wrong_versions_for_seeds_break_their_properties() {
+    fn the_seeded_bugs_for_seeds_break_their_properties() {
         let mut broken = Vec::new();
         for system in ["raft", "balancer", "paxos"].map(named) {
             for bug in system.bugs().iter().filter(|bug| bug.hosts == SEEDS) {

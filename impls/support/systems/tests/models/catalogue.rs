@@ -97,21 +97,21 @@ fn hosts(bug: &Bug) -> impl Iterator<Item = Granularity> {
 
 /// Asserts that every seeded bug breaks the property that its entry names, on the first host that
 /// the entry names.
-pub fn every_wrong_version_breaks_its_property<S: ModelSystem>() {
-    wrong_versions_break_their_properties::<S>(S::bugs(), 0..1);
+pub fn every_seeded_bug_breaks_its_property<S: ModelSystem>() {
+    seeded_bugs_break_their_properties::<S>(S::bugs(), 0..1);
 }
 
 /// Checks only the first two seeded bugs in that way, which is quick.
-pub fn the_first_wrong_versions_break_their_properties<S: ModelSystem>() {
-    wrong_versions_break_their_properties::<S>(&S::bugs()[..2], 0..1);
+pub fn the_first_seeded_bugs_break_their_properties<S: ModelSystem>() {
+    seeded_bugs_break_their_properties::<S>(&S::bugs()[..2], 0..1);
 }
 
 /// Asserts that every seeded bug breaks its property on the entry's other hosts.
-pub fn every_wrong_version_breaks_its_property_elsewhere<S: ModelSystem>() {
-    wrong_versions_break_their_properties::<S>(S::bugs(), 1..HOSTS.len());
+pub fn every_seeded_bug_breaks_its_property_elsewhere<S: ModelSystem>() {
+    seeded_bugs_break_their_properties::<S>(S::bugs(), 1..HOSTS.len());
 }
 
-fn wrong_versions_break_their_properties<S: ModelSystem>(bugs: &[Bug], places: Range<usize>) {
+fn seeded_bugs_break_their_properties<S: ModelSystem>(bugs: &[Bug], places: Range<usize>) {
     for bug in bugs {
         for granularity in hosts(bug).skip(places.start).take(places.len()) {
             let report = checked::<S>(&CheckOptions {
@@ -147,7 +147,7 @@ fn with_arguments<S: ModelSystem>(text: &'static str) -> Bug {
 /// Asserts that some seeded bug breaks each property. Either an entry names the property, or `also`
 /// pairs it with an entry that breaks it too, and it is then checked by itself. Other arguments may
 /// follow that entry's name.
-pub fn each_property_is_broken_by_a_wrong_version<S: ModelSystem>(also: &[(&str, &'static str)]) {
+pub fn each_property_is_broken_by_a_seeded_bug<S: ModelSystem>(also: &[(&str, &'static str)]) {
     let named: HashSet<&str> = S::bugs().iter().map(|bug| bug.property).collect();
     for property in S::new(&S::default_bounds(), None).properties() {
         if named.contains(property.name) {
@@ -234,7 +234,7 @@ fn includes(one: &CheckOptions, other: &CheckOptions) -> bool {
 
 /// Asserts that the atomic host does not find the bugs that the catalogue lists only for the staged
 /// host.
-pub fn what_is_sent_too_early_is_seen_only_where_persists_take_time<S: ModelSystem>() {
+pub fn early_messages_are_seen_only_where_persists_take_time<S: ModelSystem>() {
     let only_staged = |bug: &&Bug| bug.hosts.contains(&"staged") && !bug.hosts.contains(&"atomic");
     for bug in S::bugs().iter().filter(only_staged) {
         let report = checked::<S>(&CheckOptions {

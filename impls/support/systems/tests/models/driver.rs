@@ -235,7 +235,7 @@ fn checked(options: &CheckOptions) -> Report {
 }
 
 #[test]
-fn the_right_version_is_valid() {
+fn the_correct_version_is_valid() {
     let report = checked(&options(None));
     assert_eq!(report.verdict, Verdict::Valid);
     let holds = report

@@ -72,16 +72,15 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_is_sent_too_early_is_seen_only_where_persists_take_time() {
-        catalogue::what_is_sent_too_early_is_seen_only_where_persists_take_time::<RaftElectionSystem>(
-        );
+    fn early_messages_are_seen_only_where_persists_take_time() {
+        catalogue::early_messages_are_seen_only_where_persists_take_time::<RaftElectionSystem>();
     }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn wrong_versions_break_their_properties() {
-        catalogue::every_wrong_version_breaks_its_property::<RaftElectionSystem>();
-        catalogue::every_wrong_version_breaks_its_property::<ZabElectionSystem>();
+    fn seeded_bugs_break_their_properties() {
+        catalogue::every_seeded_bug_breaks_its_property::<RaftElectionSystem>();
+        catalogue::every_seeded_bug_breaks_its_property::<ZabElectionSystem>();
     }
 }
 
@@ -91,12 +90,12 @@ mod core_sweeps {
     /// Every property is broken by some seeded bug.
     #[test]
     #[ignore = "a sweep: run by .ci/run"]
-    fn each_property_is_broken_by_a_wrong_version() {
-        catalogue::each_property_is_broken_by_a_wrong_version::<RaftElectionSystem>(&[
+    fn each_property_is_broken_by_a_seeded_bug() {
+        catalogue::each_property_is_broken_by_a_seeded_bug::<RaftElectionSystem>(&[
             ("Counted Votes Are True", "vote-not-persisted"),
             ("Known Leaders Are True", "stale-vote-reply-counted"),
         ]);
-        catalogue::each_property_is_broken_by_a_wrong_version::<ZabElectionSystem>(&[
+        catalogue::each_property_is_broken_by_a_seeded_bug::<ZabElectionSystem>(&[
             ("Counted Promises Were Made", "epoch-from-log-files-only"),
             ("Counted Quorums Exist", "epoch-from-log-files-only"),
             ("Counted Votes Were Cast", "epoch-from-log-files-only"),

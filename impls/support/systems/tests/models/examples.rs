@@ -161,7 +161,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_decision_told_too_early_breaks_agreement() {
+    fn a_decision_sent_too_early_breaks_agreement() {
         only_the_staged_host_refutes::<Commitment>(commitment(), "Agreement", 10);
     }
 
@@ -173,7 +173,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn the_right_versions_are_valid_and_have_so_many_states() {
+    fn the_correct_versions_are_valid_and_have_this_many_states() {
         assert_eq!(states::<Decree>(decree()), [40318, 40318]);
         assert_eq!(states::<Commitment>(commitment()), [40207, 83865]);
         // Only the staged search gets large enough to begin again with symmetry.
@@ -182,7 +182,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn one_unit_of_drift_beyond_what_the_lock_stands_gives_two_holders() {
+    fn one_unit_of_drift_more_than_the_lock_tolerates_gives_two_holders() {
         let mut bounds = Leased::default_bounds();
         bounds.drift = Some(2);
         let report = checked::<Leased>(&with(bounds, Granularity::Atomic, None));

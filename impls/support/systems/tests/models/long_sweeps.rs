@@ -16,7 +16,7 @@ use crate::models::interning;
 /// `.ci/run long-sweeps` runs all usual searches of these systems on the staged host. That shows
 /// that the correct protocol is valid wherever a seeded bug is found.
 #[test]
-fn the_usual_searches_include_the_arguments_of_wrong_versions() {
+fn the_usual_searches_include_the_arguments_of_seeded_bugs() {
     catalogue::the_usual_searches_include_the_arguments::<RaftSystem>(&[
         "learner-ahead-of-voters",
         "refusal-confirms-read-round",
@@ -31,19 +31,19 @@ fn the_usual_searches_include_the_arguments_of_wrong_versions() {
 
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
-fn the_correct_paxos_is_valid_with_the_arguments_of_wrong_versions() {
+fn the_correct_paxos_is_valid_with_the_arguments_of_seeded_bugs() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<PaxosSystem>();
 }
 
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
-fn the_correct_zab_is_valid_with_the_arguments_of_wrong_versions() {
+fn the_correct_zab_is_valid_with_the_arguments_of_seeded_bugs() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<ZabSystem>();
 }
 
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
-fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_wrong_versions() {
+fn the_correct_two_phase_commit_is_valid_with_the_arguments_of_seeded_bugs() {
     catalogue::the_correct_machine_is_valid_with_the_same_arguments::<TwoPhaseSystem>();
 }
 
@@ -86,23 +86,23 @@ fn windows_reads_snapshots_and_flexible_quorums_have_this_many_states() {
 
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
-fn wrong_versions_break_their_properties_on_other_hosts_too() {
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<RaftSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<PaxosSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<ZabSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<TwoPhaseSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<RaftElectionSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<ZabElectionSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<HeartbeatSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<ObserverSystem>();
-    catalogue::every_wrong_version_breaks_its_property_elsewhere::<AccrualSystem>();
+fn seeded_bugs_break_their_properties_on_other_hosts_too() {
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<RaftSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<PaxosSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<ZabSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<TwoPhaseSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<RaftElectionSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<ZabElectionSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<HeartbeatSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<ObserverSystem>();
+    catalogue::every_seeded_bug_breaks_its_property_elsewhere::<AccrualSystem>();
 }
 
 /// Compares both forms with crashes, retries and duplicates, as far as the plain form gets in a
 /// minute.
 #[test]
 #[ignore = "a long sweep: run by .ci/run all"]
-fn what_crashes_is_the_same_in_both_forms() {
+fn searches_with_crashes_are_the_same_in_both_forms() {
     let commitment = Commitment::default_bounds().with(Limit::Crashes, 1);
     interning::both(&*erased::<Commitment>(), commitment.with(Limit::Breaks, 1));
     let elections = |nodes, amount| Bounds::of(nodes).with(Limit::Elections, amount);

@@ -267,7 +267,7 @@ fn a_way_is_asked_for_from_every_state() {
 /// The search for a way meets the violating step first, and ignores violations. The main search
 /// must still report it.
 #[test]
-fn what_was_met_on_a_way_first_is_judged_all_the_same() {
+fn a_state_first_met_on_a_recovery_path_is_still_checked() {
     for threads in [1, 2] {
         let report = checked::<News>(&CheckOptions {
             threads,

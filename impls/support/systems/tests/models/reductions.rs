@@ -75,12 +75,12 @@ fn lock() -> Bounds {
 }
 
 #[test]
-fn of_single_decree() {
+fn reductions_keep_the_reachable_states_of_single_decree() {
     reductions_change_nothing_that_counts::<Decree>(decree());
 }
 
 #[test]
-fn of_the_coordinator() {
+fn reductions_keep_the_reachable_states_of_the_coordinator() {
     reductions_change_nothing_that_counts::<Commitment>(commitment());
 }
 
@@ -113,7 +113,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn of_the_lock() {
+    fn reductions_keep_the_reachable_states_of_the_lock() {
         reductions_change_nothing_that_counts::<Leased>(lock());
     }
 }
@@ -123,7 +123,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn right_stays_right_and_wrong_stays_wrong() {
+    fn reductions_change_no_verdict() {
         verdicts_stay::<Commitment>(commitment());
         verdicts_stay::<Leased>(lock());
     }

@@ -107,7 +107,7 @@ fn a_leader_whose_promotion_and_removal_are_both_open_need_not_step_down() {
 }
 
 #[test]
-fn a_wrong_version_is_found_with_a_path_that_is_shorter_than_what_was_drawn() {
+fn a_seeded_bug_is_found_with_a_shortened_path() {
     are_found(&FOUND[..1]);
 }
 
@@ -332,7 +332,7 @@ fn a_stuck_cluster_is_found_even_if_later_restarts_would_free_it() {
 }
 
 #[test]
-fn a_panic_while_a_state_is_told_is_a_violation_with_its_path() {
+fn a_panic_while_a_state_is_described_is_a_violation_with_its_path() {
     let report = simulated::<Echoes>(&options(Some("nameless"), 100));
     let violated = violated(&report);
     assert_eq!(violated.name, "No Panic");
@@ -410,7 +410,7 @@ mod long_sweeps {
 
     #[test]
     #[ignore = "a long sweep: run by .ci/run all"]
-    fn every_wrong_version_is_found_with_a_path_that_is_shorter_than_what_was_drawn() {
+    fn every_seeded_bug_is_found_with_a_shortened_path() {
         are_found(&FOUND);
     }
 
@@ -575,13 +575,13 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn a_decision_told_too_early_breaks_agreement() {
+    fn a_decision_sent_too_early_breaks_agreement() {
         right_is_valid_and_hasty_is_not::<Commitment>("Agreement");
     }
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn only_chosen_faults_strike() {
+    fn only_chosen_faults_are_injected() {
         let under = |faults: &[Fault]| {
             let raft = named("raft");
             let goes_on = &mut |_| ControlFlow::Continue(());
@@ -654,7 +654,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn what_was_taken_leads_to_the_same_end_again() {
+    fn the_recorded_steps_lead_to_the_same_end_again() {
         audit::leads_to_the_same_end::<RaftSystem>();
     }
 }

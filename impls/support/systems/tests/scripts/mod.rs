@@ -68,7 +68,7 @@ fn scripts_of_two_phase_commit_do_what_they_say() {
 }
 
 #[test]
-fn every_wrong_version_of_zab_changes_a_script() {
+fn every_seeded_bug_of_zab_changes_a_script() {
     let bugs = tribunal_zab::BUGS.iter();
     let shown = bugs.filter(|bug| !bug.hosts.is_empty());
     let in_scripts_too = ["observers-in-epoch-quorum", "vote-order-not-total"];
@@ -77,7 +77,7 @@ fn every_wrong_version_of_zab_changes_a_script() {
 }
 
 #[test]
-fn every_wrong_version_of_two_phase_commit_changes_a_script() {
+fn every_seeded_bug_of_two_phase_commit_changes_a_script() {
     let bugs = tribunal_two_phase::BUGS.iter();
     let can_be_broken = bugs.filter(|bug| !bug.about.contains("; not shown: "));
     let names = can_be_broken.map(|bug| bug.name);

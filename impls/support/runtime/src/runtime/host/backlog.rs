@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_few_large_persists_fill_it_like_many_small_ones() {
+    fn a_few_large_persists_fill_the_backlog_like_many_small_ones() {
         let fills_after = |persist: &dyn AnyValue| {
             let mut backlog = Backlog::default();
             let mut add = |_: &u32| {

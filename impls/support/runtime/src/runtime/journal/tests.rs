@@ -77,7 +77,7 @@ fn refuses(folder: &TempDir, identity: &Identity, reason: &str) {
 }
 
 #[test]
-fn what_was_written_is_recovered_and_each_start_is_counted() {
+fn written_records_are_recovered_and_each_start_is_counted() {
     let folder = tempfile::tempdir().unwrap();
     let mut journal = open(&folder).unwrap();
     assert_eq!(journal.recovery().incarnation, 1);
@@ -176,7 +176,7 @@ fn the_message_names_the_byte_where_the_broken_frame_begins() {
 }
 
 #[test]
-fn a_folder_of_somebody_else_is_refused() {
+fn a_folder_with_another_identity_is_refused() {
     let folder = written(&[&[1]]);
     let node = Identity {
         node: NodeId(2),

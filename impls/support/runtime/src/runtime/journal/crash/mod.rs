@@ -128,7 +128,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn bytes_beside_the_journal() {
+    fn bulk_data_next_to_the_journal() {
         let beside = |byte, length| vec![Record::Beside(Bulk(vec![byte; length]))];
         assert_every_crash_recovers(&[
             Step::Commit(vec![beside(1, 600), push([1])]),

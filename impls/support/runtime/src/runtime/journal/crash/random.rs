@@ -103,7 +103,7 @@ fn assert_lives_recover(seeds: Range<u64>) {
 }
 
 #[test]
-fn random_lives_keep_the_word() {
+fn random_lives_recover_from_their_crashes() {
     assert_lives_recover(0..LIVES / 6);
 }
 
@@ -128,7 +128,7 @@ mod sweeps {
 
     #[test]
     #[ignore = "a sweep: run by .ci/run all"]
-    fn many_random_lives_keep_the_word() {
+    fn many_random_lives_recover_from_their_crashes() {
         assert_lives_recover(LIVES / 6..LIVES);
     }
 
