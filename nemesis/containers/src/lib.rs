@@ -1,6 +1,6 @@
 //! Runs the services of a Compose file as nodes. Docker only supplies the images. An OCI runtime
-//! starts each container as a child of its node's process, so the container is on the node's
-//! network and under its filter.
+//! starts each container as a child of its node's process. The container is therefore on the node's
+//! network, and inherits the seccomp filter with which disk faults intercept the node's file calls.
 //!
 //! ```text
 //!   compose.yaml ── Compose ──> project ─┬─> ContainerStack ──> RunLayout ──> launcher ── runc
@@ -11,7 +11,9 @@
 //!
 //! To test a Compose file, you need no Rust: type `tribunal run compose.yaml`. In a harness of your
 //! own, [`resolve()`] turns a [`stack::StackRequest`] into a [`stack::ContainerStack`], which needs
-//! Docker. [`layout::RunLayout`] then gives each container its disks, names and ports:
+//! Docker. [`layout::RunLayout`] then gives each container its disks, names and ports. In this
+//! example, the node keeps running, unlike a job (`is_once`). The final `false` means that no tests
+//! on the host need to see the bind mounts:
 //!
 //! ```
 //! use std::net::Ipv4Addr;

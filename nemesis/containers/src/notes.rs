@@ -1,5 +1,6 @@
-//! Notes on what a run has learnt about a container. A launcher ends with its container, so each
-//! note is a file in the node's scratch folder, where the harness and later launchers find it.
+//! Notes on what a run has learnt about a container. Each start of a container has its own
+//! *launcher*, the process that runs it. A launcher ends with its container, so each note is a file
+//! in the node's scratch folder, where the harness and later launchers find it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -16,8 +17,8 @@ pub enum Note {
     Listened,
     /// The container has counted as ready without listening on one of its ports.
     WithoutPort,
-    /// The container is an undeclared job, and has exited with 0. Its launcher stays alive, so that
-    /// the node does not look crashed.
+    /// The container has exited with 0, so it is a job, although the Compose file does not declare
+    /// it as one. Its launcher stays alive, so that the node does not look crashed.
     Finished,
     /// The container is a job that `restart` repeats.
     Repeats,

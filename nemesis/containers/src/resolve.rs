@@ -55,6 +55,7 @@ fn resolve_uncached(
     let mut project = compose.read_project(progress)?;
     leave_out(&mut project, &request.without)?;
     refuse_obstacles(&project, &request.without)?;
+    // Tell the user about the keys of the Compose file that have no effect in a run.
     if let Some(note) = keys::describe_idle_keys(&project) {
         progress(&format!("note: {note}"));
     }
@@ -62,6 +63,8 @@ fn resolve_uncached(
 
     // Report missing tools before a long build.
     let runtime = tools::find_runtime()?;
+    // An image has users and groups of its own, for which this user needs ranges of subordinate
+    // ids.
     if let Some(why) = session::lacking_ids() {
         return Err(why);
     }
@@ -237,6 +240,8 @@ fn find_outdated_builds<'a>(
                 ));
                 false
             }
+            // Rebuild an image that was not built from the current sources. `is_own`, above, only
+            // checks that Tribunal built it, from any sources.
             Some(found) => !state.has_given(&found.id),
         };
         if must_build {

@@ -1,5 +1,6 @@
 //! The session of one command that runs containers: its processes, and the state that they share. A
-//! *stack* is a resolved Compose project.
+//! *stack* is a resolved Compose project. The files of an image belong to several users, so the
+//! outer process enters a user namespace that has ids for them.
 //!
 //! ```text
 //!   this process ── resolves the stack, then gets the ids of the images' users
@@ -57,6 +58,7 @@ pub struct Session {
 impl Session {
     /// Prepares this process to run itself again in namespaces. It must have only one thread.
     pub fn enter() -> Result<Session, String> {
+        // Become root in a user namespace that has ids for the users of the images.
         become_root()?;
         Session::start().map_err(|error| format!("cannot prepare for containers: {error}"))
     }
@@ -75,6 +77,7 @@ impl Session {
         let mut stacks = create_memory_file()?;
         stacks.write_all(&serde_json::to_vec(&STATE.lock().stacks)?)?;
         stacks.rewind()?;
+        // Clear `FD_CLOEXEC`, so that the inner process inherits the pipe.
         set_descriptor_flags(&pipe, FdFlag::empty())?;
 
         let numbers = format!("{} {}", stacks.as_raw_fd(), pipe.as_raw_fd());

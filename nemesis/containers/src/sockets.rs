@@ -24,8 +24,9 @@ fn read_tables(process: u32) -> String {
     tables.into_iter().flatten().collect()
 }
 
-/// Returns the local ports of the sockets in `state`. Leaves out the loopback, on which databases
-/// run their first scripts.
+/// Returns the local ports of the sockets in `state`. Leaves out the loopback. The image of a
+/// database may run its init scripts against a temporary server there, which other nodes cannot
+/// reach.
 fn ports_in_state(table: &str, state: &str) -> impl Iterator<Item = u16> {
     table.lines().filter_map(move |line| {
         let fields: Vec<&str> = line.split_whitespace().collect();

@@ -38,9 +38,12 @@ impl NameTable {
         };
 
         for other in all {
+            // A node without a Compose service is not a container. Every container can resolve it.
             if other.service.is_none() {
                 table.add(&all_names(stack, *other), other.node.address);
             } else if let Some((network, first)) = shared_networks(own, *other).next() {
+                // A name without a network suffix gets one address: the fixed address in the first
+                // shared network, or else the node's own.
                 table.add_container(
                     stack,
                     own,

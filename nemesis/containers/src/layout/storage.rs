@@ -1,8 +1,12 @@
 //! Decides where the volumes and bind mounts of containers keep their files.
 //!
 //! Storage that only one *lasting* node mounts is part of that node's disk. A lasting node is one
-//! that keeps running, unlike a job. Storage that several mount belongs to no disk, because a power
-//! loss of one node would take data from the others.
+//! that keeps running, unlike a job (`is_once`). Storage that several mount belongs to no disk,
+//! because a power loss of one node would take data from the others.
+//!
+//! A run has a *host view* if tests on the host are to see the bind mounts as the containers do.
+//! The harness then mounts their overlays itself. Otherwise the *launcher*, the process that starts
+//! a node's container, mounts those that only its container needs.
 
 use std::path::{Path, PathBuf};
 
@@ -157,6 +161,8 @@ impl RunLayout {
 
     fn add_shared(&mut self, storage: &Storage, mount: &Mount, sharers: &Sharers<'_>) {
         self.shared.push(storage.clone());
+        // Record the volumes that a lasting node shares and writes. `tribunal crashes` refuses such
+        // a volume, because it cannot restore the volume to its state at a crash.
         if let MountSource::Volume {
             name: Some(name), ..
         } = &mount.source
@@ -247,6 +253,8 @@ fn choose_storage(
             };
             Storage::Folder {
                 path: join(&path, part),
+                // `part` is the `subpath` that is mounted. Only a whole volume is filled from an
+                // image.
                 seeds: if part.as_os_str().is_empty() {
                     sharers.seeds()
                 } else {
@@ -255,6 +263,8 @@ fn choose_storage(
             }
         }
         MountSource::Bind(source) if source.is_file() => {
+            // The copy goes to a disk if containers write it, to the shared folder if tests on the
+            // host must see it, and otherwise to the node's scratch folder.
             let folder = if is_written {
                 disk.to_owned()
             } else if has_host_view {
@@ -272,9 +282,12 @@ fn choose_storage(
             path: disk.join(VOLUMES).join(shared_name(source)),
             seeds: sharers.seeds(),
         },
+        // Containers that share a written folder must see each other's changes, so they need the
+        // same overlay.
         MountSource::Bind(source) if is_written && sharers.0.len() > 1 => {
             shared_overlay(source, shared)
         }
+        // A folder that no container writes gets one overlay for the containers and the tests.
         MountSource::Bind(source) if !is_written && has_host_view => shared_overlay(source, shared),
         MountSource::Bind(source) => Storage::Overlay {
             lower: source.clone(),

@@ -1,4 +1,6 @@
-//! The volumes, bind mounts, secrets and configs of a service.
+//! Resolves the volumes, bind mounts, secrets and configs of a service. In a `ServiceSource`,
+//! `file` is the service's entry in the Compose file, and `config` is the configuration of its
+//! image.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
@@ -71,6 +73,7 @@ impl ServiceSource<'_> {
         let source = volume.source.clone().filter(|it| !it.is_empty());
         match (&*volume.kind, source) {
             ("tmpfs", _) => Ok(MountSource::Memory(tmpfs_options(&volume.tmpfs))),
+            // `/dev/null` is a device, not a file or a folder. An empty file takes its place.
             ("bind", Some(path)) if path == "/dev/null" => Ok(MountSource::Text(TextFile {
                 text: String::new(),
                 mode: 0o666,
@@ -98,7 +101,8 @@ impl ServiceSource<'_> {
             ));
         }
 
-        // The seed need not exist: its users may be unable to look into the image.
+        // The seed is the image's folder at `target`, with whose files a new volume begins. Its
+        // existence is not checked here, because this process may be unable to look into the image.
         let is_seeded = !options.nocopy && part.as_os_str().is_empty();
         let seed = is_seeded.then(|| self.image.file(target));
         Ok(MountSource::Volume { name, part, seed })

@@ -28,6 +28,8 @@ impl ServiceSource<'_> {
     }
 
     fn attachments(&self) -> BTreeMap<String, Attachment> {
+        // A `network_mode` such as `bridge` counts as a network of that name, so services with the
+        // same mode reach each other.
         if let Some(mode) = self.file.network_mode.clone().filter(|mode| mode != "none") {
             return BTreeMap::from([(mode, Attachment::default())]);
         }
@@ -48,6 +50,7 @@ impl ServiceSource<'_> {
         attachments
     }
 
+    /// Returns the names that `extra_hosts` maps to `host-gateway`, Docker's word for the host.
     fn gateway_names(&self) -> Vec<String> {
         let pairs = self.file.extra_hosts.pairs().into_iter();
         pairs
@@ -56,6 +59,8 @@ impl ServiceSource<'_> {
             .collect()
     }
 
+    /// Returns the entries of `extra_hosts` that have an IP address. This skips those for
+    /// `host-gateway`, which `gateway_names` returns.
     fn extra_hosts(&self) -> Vec<(IpAddr, String)> {
         let pairs = self.file.extra_hosts.pairs().into_iter();
         let read = |(name, at): (&str, &str)| {

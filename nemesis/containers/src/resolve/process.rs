@@ -1,4 +1,5 @@
-//! Resolves the first process of a container, from the Compose file and else from the image.
+//! Resolves the first process of a container, from the Compose file and else from the image. `file`
+//! is the service's entry in the Compose file, and `config` is the configuration of its image.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -26,6 +27,8 @@ impl ServiceSource<'_> {
         let environment = self.environment();
         let folder = file.working_dir.as_ref().unwrap_or(&config.working_dir);
         let folder = Path::new("/").join(folder);
+        // Find the files of the service's programs, which the harness can then inspect. Either word
+        // may name the server, because an entry point can be a script that runs the command.
         let names = entry_point.first().into_iter().chain(command.first());
         let programs =
             names.filter_map(|name| self.find_program(name, &environment["PATH"], &folder));
@@ -80,6 +83,7 @@ impl ServiceSource<'_> {
         let mut entry_point = own_entry_point
             .or(self.config.entrypoint.clone())
             .unwrap_or_default();
+        // In Docker, `entrypoint: [""]` removes the image's entry point.
         if entry_point == [""] {
             entry_point.clear();
         }

@@ -64,8 +64,8 @@ impl ServiceSource<'_> {
         })
     }
 
-    /// Returns the name of a service in reports. A name that had to change gets a hash if it would
-    /// equal another.
+    /// Returns the name of a service in reports. A name that is not valid in Tribunal is changed:
+    /// `my.db` becomes `my-db`. If it would then equal another name, it gets a hash.
     fn report_name(&self, in_file: &str) -> String {
         let name = service_name_for(in_file);
         let mut others = self
@@ -76,6 +76,7 @@ impl ServiceSource<'_> {
         if name == in_file || others.all(|other| service_name_for(other) != name) {
             return name;
         }
+        // The name, the hyphen and the hash have at most 40 characters together.
         format!("{name:.33}-{:.6}", crate::short_hash(in_file))
     }
 
@@ -122,6 +123,8 @@ impl ServiceSource<'_> {
             return health;
         }
 
+        // A port in the Compose file shows that the service is a server. A port that only the image
+        // names does not: a worker can use a server's image and open no port.
         if !self.ports_of_file().is_empty() {
             Readiness::Listens
         } else if self.ports_of_image().is_empty() {

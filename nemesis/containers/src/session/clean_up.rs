@@ -1,4 +1,7 @@
 //! Cleans up the folder of a run, so that it has only files that the user can read and delete.
+//!
+//! The *janitor* is a helper process that `Session` starts. It outlives the command, so the
+//! clean-up also happens after a kill. A *launcher* is the process that runs a node's container.
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -24,6 +27,7 @@ const PASSES_MAX: usize = 10;
 /// Runs as the janitor: reads the folders of runs from stdin until all other processes have ended,
 /// and then cleans them up.
 pub fn clean_up_after_end() {
+    // Leave the terminal's session, so that its signals do not end the janitor.
     let _ = setsid();
     let mut paths = Vec::new();
     let _ = io::stdin().read_to_end(&mut paths);
@@ -67,7 +71,7 @@ fn clean_up_disk(node: &Path) {
 
     for mount in &launch.mounts {
         // Remove configs, which can have passwords. Skip a path in which the container has put a
-        // link.
+        // link, because the link could lead to a file of the host.
         if let Storage::InRoot { path, .. } = &mount.storage
             && path.canonicalize().is_ok_and(|real| real == *path)
         {
@@ -87,6 +91,7 @@ fn rename_sources(folder: &Path) {
         };
 
         let ending = path.extension().unwrap_or_default();
+        // pytest collects the files `test*.txt` as doctests.
         let is_doctest = ending == "txt" && entry.file_name().as_bytes().starts_with(b"test");
         if kind.is_dir() {
             rename_sources(&path);
@@ -101,6 +106,7 @@ fn rename_sources(folder: &Path) {
 /// Replaces a link with a text file that names its target. Test runners follow links, and fail at a
 /// dangling one. A container's link means nothing on the host.
 fn replace_link(link: &Path) {
+    // A relative link to an existing folder stays, since it does not dangle.
     if let Ok(target) = fs::read_link(link)
         && (target.is_absolute() || !link.is_dir())
         && let Ok(mut note) = fs::File::create_new(link.with_added_extension("link"))
