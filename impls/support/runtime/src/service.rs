@@ -27,7 +27,8 @@ pub trait Service: Machine {
     /// Converts a body of this type to a request.
     fn request(kind: &str, body: &Body) -> Result<Self::Request, Refusal>;
 
-    /// The additional fields of the reply to a body of this type.
+    /// Converts a response to the fields of the reply, apart from `type` and `in_reply_to`. `kind`
+    /// is the type of the request's body.
     fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal>;
 
     /// Returns the fields that the reply has even if [`Service::reply`] turns the response into an
@@ -37,7 +38,9 @@ pub trait Service: Machine {
         Body::new()
     }
 
-    /// The claim that a node makes by sending this message.
+    /// Returns the claim that a node makes by sending this message. A *claim* is a statement, such
+    /// as a vote, that the node logs. The harness compares claims across nodes and restarts, and
+    /// reports contradictions.
     fn claim_in_message(from: NodeId, to: NodeId, message: &Self::Message) -> Option<Claim> {
         let _ = (from, to, message);
         None

@@ -49,7 +49,8 @@ pub(crate) fn read_bulk<T>(bytes: Vec<u8>, read: impl FnOnce() -> T) -> T {
     with_side_file(0, bytes, read).0
 }
 
-/// Returns the current position in the bulk file.
+/// While deserializing, returns the furthest position that has been read in the bulk file. While
+/// serializing, returns the position at which the new bytes begin.
 pub(crate) fn bulk_position() -> u64 {
     TARGET.with_borrow(|target| match target {
         Some(BulkTarget::File { start, .. }) => *start,
@@ -57,6 +58,8 @@ pub(crate) fn bulk_position() -> u64 {
     })
 }
 
+/// Calls `write`, which serializes a value without the bytes of its `Bulk` data. The check of a
+/// trace uses this to tell whether two states differ only in damaged bulk data.
 pub(crate) fn without_bulk<T>(write: impl FnOnce() -> T) -> T {
     let before = TARGET.replace(Some(BulkTarget::Discard));
     let done = write();

@@ -16,6 +16,7 @@ pub(crate) fn systems() -> Vec<System> {
             Some(&tribunal_two_phase::SERVER),
         ),
         System {
+            // A toy's server is only for demonstration, and campaigns leave it out.
             is_toy: true,
             ..entry(
                 tribunal_single_decree::model::system,

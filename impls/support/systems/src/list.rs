@@ -5,7 +5,8 @@ use tribunal_runtime::systems::BuiltIn;
 use tribunal_runtime::systems::examples::EXAMPLES;
 use tribunal_search::registry;
 
-/// A system, with its model and its server.
+/// An entry in the list of systems, in which the commands look up a system by name. It has the
+/// system's model and its server.
 #[derive(Clone, Copy)]
 pub struct System {
     /// The system's name.

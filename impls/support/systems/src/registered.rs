@@ -38,6 +38,9 @@ impl ProgramSystems {
 }
 
 /// Adds the protocols of the program. For duplicate names, the first one wins.
+///
+/// The program's `main` calls this before it runs a command. `is_alone` hides the built-in systems;
+/// the value of the latest call counts.
 pub fn add(added: Vec<Registration>, is_alone: bool) {
     PROGRAM.write().add(&added, is_alone);
 }
@@ -58,6 +61,7 @@ fn claim_names(added: &[Registration]) -> RwLockReadGuard<'static, ()> {
     let shared = TEST_COMMANDS.read();
     let mut program = PROGRAM.write();
     if !program.added.iter().any(is_in_the_way) {
+        // With `false`, a test also sees the built-in systems.
         program.add(added, false);
         return shared;
     }
@@ -100,7 +104,7 @@ pub fn is_own(name: &str) -> bool {
     with_program(|program| program.added.iter().any(|own| own.name == name))
 }
 
-/// All servers, including toys that can only be served.
+/// All servers, including *toys*, which are only for demonstration and may have no model.
 pub fn all_servers() -> Vec<&'static BuiltIn> {
     let all = systems().into_iter();
     all.filter_map(|system| system.server).collect()

@@ -1,7 +1,9 @@
-//! Runs a machine as a server process.
+//! Runs a protocol's state machine as a server process.
 //!
-//! One task owns the machine and steps it. The tasks for transport, disk and clients use queues.
-//! Nothing here depends on a protocol or the types of its machine, so all of it is compiled once.
+//! One task, the *host*, owns the state machine and steps it. The tasks for transport, disk and
+//! clients use queues. Nothing here depends on a protocol or the types of its state machine, so all
+//! of it is compiled once. `sessions.rs` is used only for protocols that need their messages in
+//! order.
 //!
 //! ```text
 //!   peers.rs         links to other nodes ──┐                     ┌── gate.rs ──> peers, clients
@@ -9,9 +11,14 @@
 //!   client_server.rs the client port ───────┘            machine  └── writer.rs ──> journal/
 //! ```
 //!
-//! The runtime is tested like a protocol. Its disk is a trait, and `journal/crash/` tries every crash
-//! of small scripts on a simulated one. A trace compares a real node with its state machine.
-//! `Mutant` lists deliberate mistakes in the runtime, and a test detects each of them.
+//! Other modules support the links. `founders` stores the nodes that began the cluster, `directory`
+//! holds the peers' addresses, and `reliable` resends lost messages. `incarnations` and `folders`
+//! detect a peer that has lost data.
+//!
+//! The runtime is tested like a protocol. Its disk is a trait, and `journal/crash/` runs short
+//! sequences of writes on a simulated disk, with a crash at every point. A *trace* records a real
+//! node's inputs and outputs, and is compared with its state machine. `Mutant` lists deliberate
+//! mistakes in the runtime, and a test detects each of them.
 
 mod accept;
 mod client_server;

@@ -35,13 +35,18 @@ const EVENTS_MAX: usize = 1024;
 pub(crate) enum Setup {
     /// The caller has built the configuration, and is responsible for the members in it.
     Fixed(DynConfig),
-    /// The configuration depends on the cluster's founders, which the node stores.
+    /// The configuration depends on the cluster's *founders*: the nodes on the first command line,
+    /// which the node stores in its data folder.
     Founded(Founding),
 }
 
+/// The data with which a node is configured once its founders are known.
 pub(crate) struct Founding {
+    /// The members according to the current command line.
     pub claimed: Claimed,
+    /// The settings that the stored data depends on.
     pub settings: StoredSettings,
+    /// The protection against a node that has lost its data folder.
     pub guard: FolderGuard,
     pub configure: Box<Configure>,
 }
@@ -71,6 +76,7 @@ impl Setup {
         let configured = (founding.configure)(&members.founders);
         let (role, config) = configured.map_err(|why| NodeError::Options { node, why })?;
 
+        // Store the settings, or fail if the folder's data was written with other ones.
         founding.settings.settle(journal, node)?;
         let has_peers = !options.peers.is_empty();
         let folders = KnownFolders::open(journal, has_peers, founding.guard, founding.settings)?;
@@ -88,10 +94,12 @@ impl Setup {
 
 pub(super) struct ServerNode {
     pub(super) ready: ReadyNode,
+    /// The task that owns the state machine and feeds it inputs.
     host: MachineHost,
     inbox: mpsc::Receiver<HostEvent>,
     recorder: Recorder,
-    /// A copy of the data on the node's disk, if a harness scripts the node.
+    /// A copy of the data on the node's disk. Only a *scripted* node has it: a node that takes each
+    /// input from a harness, to follow a path of the model checker.
     disk: Option<Box<dyn DynDurable>>,
     /// The task that serves clients. It ends when the node is dropped.
     _clients: JoinSet<()>,
@@ -148,6 +156,7 @@ impl ServerNode {
             memory,
             role,
             config,
+            // The results that the script gives to the state machine's free choices at the start.
             chosen: script.map(|script| script.chosen.clone()),
         };
         let host = MachineHost::start(&options, served, recovered, clock, peers, recorder.clone())?;
@@ -171,6 +180,7 @@ impl ServerNode {
 
     /// Runs the node on inputs from a harness, beginning with `first`.
     pub(super) async fn follow(self, first: ScriptedInput) -> Result<(), NodeError> {
+        // Only a node that was started with a script has `disk`. Any other has nothing to follow.
         match self.disk {
             Some(disk) => self.host.follow(first, disk).await,
             None => Ok(()),

@@ -1,4 +1,5 @@
-//! A queue of outgoing bytes between the host, which never waits, and the writer of a connection.
+//! A queue of outgoing bytes between the task that steps the state machine, which never waits, and
+//! the writer of a connection.
 //!
 //! Messages that arrive during a write leave with the next one, in a single system call.
 
@@ -39,7 +40,8 @@ struct OutboxState {
     bytes: usize,
     /// The number of bytes that are being written.
     writing: usize,
-    /// The session whose messages are accepted.
+    /// The session whose messages are accepted. A session is a pair of connections to a peer, which
+    /// begin and end together. With `None`, only messages without a session are accepted.
     session: Option<u64>,
     broken: bool,
     finished: bool,

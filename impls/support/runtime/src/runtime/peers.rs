@@ -57,6 +57,8 @@ const SILENT_ELECTIONS: u32 = 4;
 /// The shortest such silence, which leaves TCP time for a few attempts of its own.
 const SILENCE_MIN: Duration = Duration::from_secs(2);
 
+/// The reason for refusing a node that returns with an empty or different data folder. Such a node
+/// has forgotten its votes and records, which its peers rely on.
 const LOST_FOLDER: &str = "it has lost its data folder";
 
 pub(super) struct LinkSettings {
@@ -90,6 +92,7 @@ pub(super) struct PeerHub {
     links: Links,
     directory: Directory,
     silence_max: Duration,
+    /// The highest incarnation of each peer: the number of times that the peer has started.
     incarnations: PeerIncarnations,
     /// The known data folders; `None` if the library's caller is responsible for the members.
     folders: Option<Mutex<KnownFolders>>,
@@ -111,6 +114,8 @@ impl PeerHub {
             let hub = Arc::clone(self);
             let (queues, task): (PeerQueues, BoxTask) = if self.links == Links::Sessions {
                 let outbox = Arc::new(Outbox::new(WhenFull::Breaks));
+                // The listener offers the peer's incoming connections to the session task through
+                // this channel.
                 let (offer, offers) = mpsc::channel(8);
                 let task = sessions::keep_sessions(hub, peer, addresses[0], outbox.clone(), offers);
                 let offers = Some(offer);
@@ -192,7 +197,8 @@ impl PeerLinks {
         }
     }
 
-    /// Checks that there could be a link to a node that is to be added, and completes the request.
+    /// Checks that there could be a link to a node that is to be added. Also adds the node's
+    /// address, if the log needs one, and the cluster's founders to the request's `body`.
     pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
         self.hub.directory.complete_addition(node, body)
     }
@@ -212,6 +218,7 @@ impl PeerLinks {
     /// of its peers has greeted it since.
     pub(super) fn holds_clients(&self) -> bool {
         let folders = self.hub.folders.as_ref();
+        // The given peers are those on the command line. Without any, no greeting may ever arrive.
         folders.is_some_and(|it| it.lock().holds_clients()) && self.hub.directory.has_given_peers()
     }
 
@@ -285,8 +292,10 @@ async fn dial_forever(hub: Arc<PeerHub>, peer: NodeId, outbox: Arc<Outbox>) {
     }
 }
 
-/// Dials one of a peer's addresses, and moves on to the next with each failure. A peer has no
-/// address after its log entry was truncated; this call then waits forever.
+/// Dials one of a peer's addresses, and moves on to the next with each failure.
+///
+/// The address of an added node comes from an entry in the log. If that entry is truncated, the
+/// peer has no address, and this call waits forever.
 async fn dial_one_of(
     hub: &PeerHub,
     peer: NodeId,
@@ -379,6 +388,7 @@ pub(super) async fn dial(
     let greeting = Greeting {
         hello: hub.identity.hello(peer, session),
         members: hub.directory.members(),
+        // The ids and stored settings by which the peer notices a lost or mismatched data folder.
         folder: hub.folders.as_ref().map(|it| it.lock().card_for(peer)),
     };
     let (mut reader, mut writer) = stream.into_split();
@@ -480,6 +490,7 @@ async fn handshake(hub: &Arc<PeerHub>, stream: TcpStream) -> Result<(), FrameErr
     };
 
     hub.refusals.lock().remove(&from);
+    // The peer is up and would accept this node too, so wake the tasks that wait to dial again.
     hub.directory.note_welcome();
 
     let hello = greeting.hello;

@@ -113,7 +113,8 @@ fn log_line(line: &str) {
     let _ = io::stderr().write_all(format!("{line}\n").as_bytes());
 }
 
-/// Reports the place, and ends the process at once, without cleanup, writes or syncs.
+/// Prints `mark`, which names the place that a harness has chosen for the crash. Then ends the
+/// process at once, without cleanup, writes or syncs.
 pub(super) fn crash(mark: &str) -> ! {
     log_line(mark);
     // SAFETY: ends the process and touches none of its memory.

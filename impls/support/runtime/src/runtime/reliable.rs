@@ -1,4 +1,5 @@
-//! Reliable links, for machines that assume them: the host numbers, acknowledges and resends messages.
+//! Reliable links, for state machines that assume them: the runtime numbers, acknowledges and
+//! resends messages.
 //!
 //! This is go-back-N on top of the links of `peers.rs`, which may lose any frame. So messages also
 //! keep their order.

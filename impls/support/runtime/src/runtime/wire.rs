@@ -28,12 +28,14 @@ pub(super) struct PeerHello {
     version: u32,
     cluster: String,
     machine: String,
+    /// The version of the state machine's data format, `Machine::FORMAT`.
     format: u32,
     pub(super) from: NodeId,
     to: NodeId,
     /// The number of the sender's starts.
     pub(super) incarnation: u64,
-    /// The session of the connection; `None` for unordered links.
+    /// The session of the connection; `None` for unordered links. A session is a pair of
+    /// connections, one for each direction, which keeps messages in order.
     pub(super) session: Option<SessionName>,
 }
 
@@ -44,7 +46,8 @@ pub(super) struct Greeting {
     /// The members, only if they can change. They follow the hello, because earlier releases read
     /// no further than that.
     pub(super) members: Option<Members>,
-    /// The sender's data folder. It comes last for the same reason, after empty members if there
+    /// The ids and stored settings of the sender's data folder, by which the receiver notices a
+    /// lost or mismatched folder. They come last for the same reason, after empty members if there
     /// are none.
     pub(super) folder: Option<FolderCard>,
 }
@@ -65,6 +68,7 @@ impl Greeting {
         let (hello, mut rest) = postcard::take_from_bytes(payload)?;
         Ok(Greeting {
             hello,
+            // Empty members that only precede a folder are decoded as `Some`, like any others.
             members: take_if_any(&mut rest)?,
             folder: take_if_any(&mut rest)?,
         })

@@ -1,4 +1,6 @@
-//! The writer: a separate thread that writes and syncs frames, one at a time.
+//! The writer: a separate thread that writes and syncs frames to the journal, one at a time. A
+//! *persist* is a write that the state machine requests, and a *frame* is a batch of persists that
+//! is synced together.
 //!
 //! A blocked write or sync must not delay responses that need no disk. A checkpoint must not delay
 //! the frames either, so each checkpoint gets its own thread.
@@ -44,6 +46,8 @@ impl JournalWriter {
         let write_frames = move || -> Result<(), NodeError> {
             let mut checkpointer = Checkpointer::default();
             for frame in inbox {
+                // Note the write in the node's trace, which is later checked against the state
+                // machine.
                 recorder.handed(frame.len())?;
                 // Simulate a slow disk, if the options ask for one.
                 thread::sleep(slow.delay + slow.jitter.mul_f64(random.random_range(0.0..1.0)));

@@ -32,7 +32,8 @@ pub(super) async fn ask_status(plan: &NodePlan) -> Result<NodeStatus, ClientErro
     })
 }
 
-/// Checks that a node has nothing to repair. Fails while further damage could lose data.
+/// Checks that a node has nothing to repair. Fails while the node repairs damaged data, or holds
+/// data that no other node has. Damage to another disk could then destroy the last copy.
 pub(super) async fn ask_repaired(plan: &NodePlan) -> Result<(), ClientError> {
     let status = call(plan, json!({ "type": "status" })).await?;
     let why = "data is being repaired, or no other node has it";
@@ -48,6 +49,8 @@ pub(super) async fn ask_crash(
     place: Option<CrashPlace<'_>>,
 ) -> Result<(), ClientError> {
     let mut body = json!({ "type": "crash_at" });
+    // The node crashes after the output `after`, counted up to `ordinal`. `of` restricts the count
+    // to one kind of message or record.
     if let Some(CrashPlace { after, of, ordinal }) = place {
         (body["after"], body["ordinal"]) = (after.into(), ordinal.into());
         if let Some(of) = of {
@@ -68,6 +71,7 @@ pub(super) async fn administer(
         Administration::Remove(node) => reconfigure("remove", node),
         Administration::Add(node) => {
             // Adding takes two requests: the node first becomes a learner, and is then promoted.
+            // Each call sends only the next request, so the caller must repeat it.
             let members = ask_status(plan).await?.members.unwrap_or_default();
             if members.voters.contains(&node) {
                 return Ok(());

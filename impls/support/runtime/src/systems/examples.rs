@@ -44,8 +44,10 @@ impl ServerMachine for Lock {
 }
 
 /// Returns the gate of an example's critical output: `Gate::Now` with the seeded bug, and otherwise
-/// `Gate::Durable`.
+/// `Gate::Durable`. A *gate* says whether an output leaves at once, or waits until earlier writes
+/// are durable.
 pub fn gate(role: &NodeConfig, known: &'static [Bug]) -> Result<Gate, ConfigError> {
+    // `Some` if the node runs the seeded bug.
     let hasty = wrong_version(role, known, |_| Some(Gate::Now))?;
     Ok(hasty.unwrap_or(Gate::Durable))
 }

@@ -137,10 +137,12 @@ impl System for LocalSystem {
             flag("--set", format!("{name}={value}"));
         }
         arguments.extend(["--crashable", "--exit-with-parent"].map(str::to_owned));
+        // With `--instances`, the nodes run one fresh instance of the protocol after another.
         arguments.extend(self.system.has_instances.then(|| "--instances".to_owned()));
         CommandLine {
             program: self.program.clone(),
             arguments,
+            // Make the node log its votes and decisions, which the harness compares across nodes.
             environment: BTreeMap::from([(claims::VARIABLE.to_owned(), "1".to_owned())]),
         }
     }
@@ -173,11 +175,13 @@ impl System for LocalSystem {
         self.system.capabilities
     }
 
+    /// Checks that the node is up, and has repaired all damage to its data.
     fn is_whole<'a>(&'a self, plan: &'a NodePlan) -> BoxFuture<'a, Result<(), ClientError>> {
         with_timeout(ask_repaired(plan))
     }
 
     fn damageable(&self) -> Vec<String> {
+        // Only the bulk files next to the journal tolerate damage. A damaged journal is refused.
         let bulk = self.system.has_bulk.then(|| format!("{BULK}-*"));
         bulk.into_iter().collect()
     }
@@ -194,8 +198,9 @@ impl System for LocalSystem {
         (self.system.client)(to, all, options)
     }
 
-    /// Returns the failure detector's bound, extended by two heartbeat intervals for each node.
-    /// Nodes send one heartbeat per interval.
+    /// Returns the failure detector's bound, plus a margin for delayed heartbeats, which that bound
+    /// leaves out. Nodes send one heartbeat per interval, and the margin is two intervals for each
+    /// node.
     fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
         let silent = self.system.detects(nodes, &self.tuning.settings)?;
         let beats = 2 * u32::from(nodes);

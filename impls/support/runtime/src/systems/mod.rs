@@ -47,13 +47,15 @@ pub struct BuiltIn {
     pub crash_kinds: fn() -> CrashKinds,
     /// The system's settings.
     pub settings: &'static [Setting],
-    /// Model settings whose default differs from the server's, with the server's value.
+    /// Model settings whose default differs from the server's, with the server's value. They let a
+    /// run ask the model which nodes the server can do without.
     pub as_model: &'static [(&'static str, u8)],
     /// True if the nodes keep [`Bulk`](crate::Bulk) data, which may be damaged.
     pub has_bulk: bool,
     /// The default workload.
     pub workload: &'static str,
-    /// True if the state machine runs a series of instances of the protocol.
+    /// True if the nodes run one fresh instance of the protocol after another, such as a new
+    /// election for each key.
     #[doc(hidden)] // for the program
     pub has_instances: bool,
     client: MakeClient,
@@ -90,6 +92,7 @@ impl BuiltIn {
                     observers: M::observers(&config),
                     stored_settings: M::stored_settings(role, &config),
                     guard: M::folder_guard(&config),
+                    // A state machine is *misled* if a seeded bug makes it rely on the time of day.
                     has_wall_clock: M::is_misled(&config),
                     config: Box::new(config),
                 })
@@ -196,7 +199,9 @@ impl BuiltIn {
             silence.check(options.spans)?;
         }
 
-        // A node that joins claims no founders, and observers are never founders.
+        // The *founders* are the nodes that began the cluster. `claimed` lists them according to
+        // the command line; the data folder may know better. A node that joins claims no founders,
+        // and observers are never founders.
         let founds = |node: &NodeId| !joins && !configured.observers.contains(node);
         let claimed = Claimed {
             node: role.node,
@@ -232,7 +237,8 @@ impl BuiltIn {
         })
     }
 
-    /// Adds fixes that traces of earlier releases lack.
+    /// Adds fixes that traces of earlier releases lack. A *fix* has changed the protocol since a
+    /// release. Its bug is restored to replay a trace of that release.
     #[doc(hidden)]
     pub fn with_fixes(mut self, more: &[Fix]) -> BuiltIn {
         self.fixes = [self.fixes, more].concat().leak();
@@ -370,8 +376,8 @@ pub fn client_ports(plans: &[NodePlan]) -> BTreeMap<NodeNumber, SocketAddr> {
     ports.collect()
 }
 
-/// Returns a node and its peers, which are the founders of the cluster. The result is empty if the
-/// node joined later.
+/// Returns a node and its peers, which are the founders of the cluster. A node that joined later is
+/// no founder and has no peers in its role, so its result is empty.
 pub fn all_nodes(role: &NodeConfig) -> impl Iterator<Item = NodeId> + use<> {
     let peers = role.peers.clone();
     peers

@@ -1,7 +1,7 @@
 //! The requests of the replicated store for all protocols: Maelstrom's `read`, `write` and `cas`.
 //!
 //! `write` and `cas` accept a `session` and a `serial`, so that a repeated one takes effect only
-//! once; `register` opens a session.
+//! once. The two together are the command's *ticket*. `register` opens a session.
 
 use serde_json::Value as Json;
 use tribunal_machine::object::{Answer, Call, Operation, SessionId, Ticket};

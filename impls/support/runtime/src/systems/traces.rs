@@ -1,4 +1,8 @@
 //! Checks the traces of a built-in system, with the rules of the release that recorded them.
+//!
+//! A *trace* is a node's record of its inputs and outputs during a run. Each time that the node's
+//! process starts, the trace gets a *start*: a line with the node's configuration and the version
+//! of its release.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

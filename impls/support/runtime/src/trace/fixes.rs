@@ -1,9 +1,9 @@
 //! Support for traces that were recorded before a fix of their protocol.
 //!
 //! The recording node followed the rules of its own release, and today's rules would blame its
-//! runtime for the difference. So each fixed bug stays in the state machine, and is restored for
-//! the starts whose [`VERSION`](super::line::VERSION) is older than the fix. No comparison is
-//! skipped.
+//! runtime for the difference. So each fixed bug stays in the state machine. A trace records a
+//! [`VERSION`](super::line::VERSION) each time that its node starts. If that version is older than
+//! the fix, the replay restores the bug. No comparison is skipped.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,8 @@ use tribunal_machine::later_bugs::LaterBug;
 #[doc(hidden)] // for the built-in protocols
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fix {
-    /// The bug that restores the earlier outputs and the earlier hashes of states.
+    /// The switch that turns the fixed bug on again. It restores the earlier outputs and the
+    /// earlier hashes of states.
     pub bug: LaterBug,
     /// The first version of traces with the fix.
     pub since: u32,

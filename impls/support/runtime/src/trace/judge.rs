@@ -76,7 +76,8 @@ impl TraceVerdict {
     }
 }
 
-/// Checks the traces of a run of machine `M`. `config` configures a node by its role.
+/// Checks the traces of a run of machine `M`. `config` builds the state machine's configuration
+/// from a node's *role*: its name, peers, settings and seeded bug.
 ///
 /// For a built-in system, use [`BuiltIn::judge_traces`](crate::systems::BuiltIn::judge_traces), which
 /// also knows the rules of earlier releases.

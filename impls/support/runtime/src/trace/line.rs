@@ -1,4 +1,5 @@
-//! The lines of a trace: JSON, one event each.
+//! The lines of a trace: JSON, one event each. A node writes its trace during a run
+//! (`recorder.rs`), and a replay later checks it against the state machine (`replay.rs`).
 //!
 //! Messages and requests are in their binary format, as hexadecimal digits. Hashes are those of
 //! [`hash_of`], which are equal in all builds with the same toolchain.
@@ -41,8 +42,8 @@ pub struct NodeConfig {
 const JOINED: &str = "(joined)";
 
 impl NodeConfig {
-    /// Returns this role in a cluster with these founders. `founders` is empty for a node that has
-    /// joined.
+    /// Returns this role in a cluster with these founders, which are the nodes that began the
+    /// cluster. `founders` is empty for a node that joined later.
     #[cfg(unix)]
     pub(crate) fn with_founders(self, founders: &std::collections::BTreeSet<NodeId>) -> NodeConfig {
         let joined = founders.is_empty().then_some((JOINED, "1"));
@@ -82,8 +83,9 @@ pub enum TraceLine {
     Crash(String),
 }
 
-/// The cases that the free choices of the next start or step have taken. They get a line of their
-/// own, because [`TraceLine`] and its parts cannot gain variants or fields.
+/// The results of the free choices, such as a vote, that the next start or step makes. They get a
+/// line of their own, because [`TraceLine`] and its parts are public, so new variants or fields
+/// would break their users.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ChoiceLine {

@@ -2,9 +2,9 @@
 //! was sent.
 //!
 //! Traces have no common clock, so this need not be the order in real time. But every such order is
-//! a path of the model (Lamport 1978; Chandy and Lamport 1985). The nodes take turns, one step
-//! each, so that steps without a causal order tend to overlap. A *call* is a start or a step of a
-//! node.
+//! a possible execution of the cluster (Lamport 1978; Chandy and Lamport 1985). The nodes take
+//! turns, one step each, so that steps without a causal order tend to overlap. A *call* is a start
+//! or a step of a node.
 
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -27,10 +27,11 @@ pub struct TracedCall<'a> {
     pub line: usize,
     /// The node's clock.
     pub clock: Clock,
-    /// The cases of the call's free choices.
+    /// The result of each free choice, such as a vote, that the state machine makes in this call.
     pub chosen: &'a [u8],
-    /// True if the call is part of the run's end: the second half of the calls after the last
-    /// request or start at any node.
+    /// True if the call is part of the run's end, where a protocol's properties of the end are
+    /// checked. The end is the second half of the calls that follow the last request or start at
+    /// any node.
     pub is_at_end: bool,
     /// The event that causes the call.
     pub cause: TracedCause<'a>,
@@ -115,9 +116,11 @@ fn is_call(line: &TraceLine) -> bool {
     matches!(line, TraceLine::Start(_) | TraceLine::Step(_))
 }
 
+/// Returns whether a line is a client's request or a start.
 fn is_from_outside(line: &TraceLine) -> bool {
     match line {
         TraceLine::Step(step) => matches!(step.input, TraceInput::Request { .. }),
+        // Steps are handled above, so the only other call is a start.
         other => is_call(other),
     }
 }
@@ -222,6 +225,7 @@ impl NodeTrace<'_> {
             _ => None,
         };
         self.replay.check(next).ok()?;
+        // The merge matches deliveries through `in_flight`, so this list would only grow.
         self.replay.delivered.clear();
 
         let (clock, cause) = match (&next.line, input) {

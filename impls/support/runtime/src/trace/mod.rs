@@ -1,10 +1,11 @@
 //! Traces: the inputs and outputs of a node, recorded by the runtime and checked against the
 //! machine.
 //!
-//! A machine is a function of its inputs, so the check needs no search. It steps the machine with
-//! the recorded inputs, and the real node must have performed the same outputs, in the same order
-//! and behind the same gates. [`line`](mod@line) defines the format, [`recorder`] writes it,
-//! [`replay`] checks one node, and [`judge`] all nodes of a run.
+//! A state machine is a function of its inputs, so the check needs no search. It steps the state
+//! machine with the recorded inputs. The real node must have performed the same outputs, in the
+//! same order, and each only after the writes that it waits for were durable. [`line`](mod@line)
+//! defines the format, [`recorder`] writes it, [`replay`] checks one node, and [`judge`] all nodes
+//! of a run.
 //!
 //! A trace does not contain the actions of transport threads after an output has left, or those of
 //! a disk after a sync. Messages are identified by content, so a repeated delivery is visible only

@@ -1,6 +1,10 @@
-//! Reads the lines of a trace, up to the length that the file had when it was opened. A running
-//! node may write faster than its steps can be replayed, so the reader might otherwise never
-//! finish.
+//! Reads a *trace*, a node's record of its inputs and outputs, for the replay that checks it.
+//!
+//! The reader stops at the length that the file had when it was opened. A running node may write
+//! faster than its steps can be replayed, so the reader might otherwise never finish.
+//!
+//! A *call* of the state machine is a start or a step. A call may make *free choices*, such as a
+//! vote. The line before the call records which *case* each choice took.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Take};

@@ -1,7 +1,10 @@
-//! Records a trace while a node runs.
+//! Records a trace while a node runs. A replay later checks the trace against the state machine, to
+//! find mistakes in the runtime. A *persist* is a write that the state machine requests, and a
+//! *frame* is a batch of persists that is synced together.
 //!
-//! The host and the writer thread add lines, and call [`Recorder::flush`] before the announced
-//! events happen. So if a process dies, the events of unflushed lines never happened.
+//! The task that steps the state machine and the thread that writes to disk both add lines. They
+//! call [`Recorder::flush`] before the announced events happen. So if a process dies, the events of
+//! unflushed lines never happened.
 //!
 //! Hashing the machine's whole state takes at most a twentieth of the time, so that a trace does
 //! not slow down a node with a long log. Other steps have no hash of the state.
@@ -90,7 +93,10 @@ impl Recorder {
                 machine: M::NAME.to_owned(),
                 role: role(),
                 incarnation,
+                // The hash of the data that the node found on its disk.
                 found: hash_of(durable),
+                // Bulk data may have been damaged on disk. A replay cannot predict that, so it
+                // needs all bytes.
                 whole: M::HAS_BULK.then(|| Bytes::of(durable)),
                 clock: clock.0,
                 outputs: hash_of(outputs),
@@ -123,7 +129,8 @@ impl Recorder {
         });
     }
 
-    /// Records the cases that the free choices of the next start or step have taken.
+    /// Records which case each free choice of the next start or step has taken. A free choice is a
+    /// decision that the state machine leaves to the runtime, such as a vote to commit or abort.
     pub(crate) fn chose(&self, cases: &[u8]) {
         if !cases.is_empty() {
             let chose = cases.to_vec();

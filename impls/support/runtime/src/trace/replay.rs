@@ -1,4 +1,8 @@
-//! Checks one node's trace against its machine.
+//! Checks one node's trace against its state machine.
+//!
+//! A *persist* is a write that the state machine requests. The runtime *hands* persists to the disk
+//! in batches, called *frames*, one frame at a time. A *gated* output must wait until all earlier
+//! persists are durable. The table shows what is checked for each kind of line:
 //!
 //! ```text
 //!  start    the data is a prefix of the persists handed over, and contains all
@@ -10,7 +14,8 @@
 //!  durable  the frame in flight
 //! ```
 //!
-//! This check shares no code with the runtime's gate, because a shared mistake would be invisible.
+//! This check shares no code with the runtime's `gate.rs`, which holds the outputs back, because a
+//! shared mistake would be invisible.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -220,6 +225,7 @@ impl<'a> DynReplay<'a> {
         self.tally.damaged += usize::from(self.disk.recover(self.kind, start)?);
         let config = (self.config)(start)?;
         let clock = Clock(start.clock);
+        // The description of the start. Its recorder is empty, because a replay writes no trace.
         let begins = (&Recorder::default(), &start.role, start.incarnation);
         let machine = self.disk.memory.recover(config, clock, begins, choices);
         compare("outputs", machine.outputs_hash(), start.outputs)?;
@@ -250,6 +256,7 @@ impl ReplayDisk {
     fn recover(&mut self, kind: &MachineType, start: &TraceStart) -> Result<bool, Mismatch> {
         let found = start.found;
         let mut whole = (kind.new_memory)();
+        // A state machine with bulk data records all the data that it found, not only a hash.
         if let Some(bytes) = &start.whole {
             let read = whole.read_durable(bytes.as_slice());
             read.map_err(|error| format!("what it found cannot be read: {error}"))?;
@@ -262,7 +269,8 @@ impl ReplayDisk {
                 self.handed.clear();
                 return Ok(false);
             }
-            // If only the bulk data differs, it was damaged. Keep looking for an exact match first.
+            // Bulk data lies outside the journal, and a run may damage it on purpose. If only that
+            // data differs, it was damaged. Keep looking for an exact match first.
             let rest =
                 |memory: &dyn DynDurable| without_bulk(|| memory.durable().write(Vec::new()));
             is_damaged |= start.whole.is_some() && rest(&*self.memory) == rest(&*whole);

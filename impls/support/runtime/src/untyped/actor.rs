@@ -10,14 +10,17 @@ use super::value::{BoxValue, DynTimer, downcast};
 use crate::trace::line::{Fingerprint, hash_of};
 use crate::trace::{NodeConfig, Recorder};
 
-/// The data for the record of a start: the trace, the node's configuration and the incarnation.
+/// The data that a trace records for a start: the recorder, the node's configuration and the
+/// incarnation.
 pub(crate) type StartInfo<'a> = (&'a Recorder, &'a NodeConfig, u64);
 
-/// A running state machine with its configuration, without its types.
+/// A running state machine with its configuration, without its types. The runtime and the replay of
+/// traces use only this trait, so they are compiled once for all protocols.
 pub(crate) trait DynMachine: Send + Sync {
     /// Takes an input, and records the step.
     fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices);
 
+    /// Removes and returns the outputs that the state machine has requested so far.
     fn take(&mut self) -> Vec<DynOutput>;
 
     /// The fingerprint of the outputs that were not taken yet.
@@ -27,10 +30,14 @@ pub(crate) trait DynMachine: Send + Sync {
 
     fn view(&self) -> View;
 
+    /// The founders and addresses in the node's log, if the protocol has added a node.
     fn roster(&self) -> Option<&Roster>;
 
+    /// Returns whether further damage to a disk could lose data, such as during a repair.
     fn repairs(&self) -> bool;
 
+    /// The number of requests that the node has executed since its start, if the nodes share the
+    /// work.
     fn served(&self) -> Option<u64>;
 }
 
@@ -73,6 +80,7 @@ pub(super) struct TypedMachine<M: Machine> {
 impl<M: Machine> DynMachine for TypedMachine<M> {
     fn step(&mut self, clock: Clock, input: DynInput, recorder: &Recorder, choices: &mut Choices) {
         let input = to_typed(input);
+        // Convert the input to the trace's format now, because the step consumes it.
         let taken = recorder.taken(&input);
         let context = Context {
             config: &self.config,
@@ -112,8 +120,8 @@ impl<M: Machine> DynMachine for TypedMachine<M> {
     }
 }
 
-/// Calls a state machine with the cases for its free choices, and records the cases that it has
-/// used.
+/// Runs `call`, in which the state machine may make free choices, such as a vote to commit or
+/// abort. `choices` supplies the result of each, and the trace records the results that were used.
 pub(super) fn with_choices<M: Machine, T>(
     choices: &mut Choices,
     recorder: &Recorder,

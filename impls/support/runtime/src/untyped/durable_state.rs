@@ -1,4 +1,5 @@
-//! The durable data of a machine.
+//! The data on a state machine's disk, with its types erased, so that the journal and the replay of
+//! traces are compiled once for all protocols.
 
 use std::any::Any;
 
@@ -23,10 +24,11 @@ pub(crate) trait DynDurable: Send {
     /// Replaces the data with that of a checkpoint.
     fn read_durable(&mut self, bytes: &[u8]) -> postcard::Result<()>;
 
-    /// The roster that the machine would recover.
+    /// The founders and the addresses of added nodes that the state machine would recover.
     fn roster(&self) -> Option<Roster>;
 
-    /// Recovers the machine from the data.
+    /// Recovers the state machine from the data. `start` has what the trace records about the
+    /// start, and `choices` supplies the results of the state machine's free choices.
     fn recover(
         &self,
         config: DynConfig,
@@ -81,6 +83,7 @@ impl<M: Machine> DynDurable for TypedDurable<M> {
         let recover = || M::recover(context, &self.0, &mut outputs);
         let machine = with_choices::<M, _>(choices, recorder, recover);
         let made = (&machine, outputs.as_slice());
+        // Record the start in the node's trace. The role is cloned only if there is a trace.
         recorder.start(|| role.clone(), incarnation, &self.0, clock, made);
         Box::new(TypedMachine {
             config,

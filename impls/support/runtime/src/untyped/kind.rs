@@ -1,4 +1,6 @@
-//! The properties of a machine's type.
+//! Describes a state machine's type as plain data: its constants and function pointers. The runtime
+//! and the replay of traces use this in place of a type parameter, so they are compiled once for
+//! all protocols.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -26,7 +28,8 @@ pub(crate) struct MachineType {
     pub read_request: fn(&[u8]) -> postcard::Result<BoxValue>,
     /// The records of a persist, one by one.
     pub records_of: fn(&dyn AnyValue) -> Vec<&dyn Debug>,
-    /// Creates the empty durable state.
+    /// Creates the empty durable state. The runtime calls this state the node's *memory*: all that
+    /// the node remembers after a crash.
     pub new_memory: fn() -> Box<dyn DynDurable>,
 }
 
@@ -39,6 +42,8 @@ pub(crate) struct ServiceType {
     pub reply: fn(&str, BoxValue) -> Result<Body, Refusal>,
     pub common_fields: fn(&dyn AnyValue) -> Body,
     pub refusal: fn(String) -> Refusal,
+    /// Returns the statement, such as a vote, that a node logs for the harness when it sends this
+    /// message.
     pub claim_in_message: fn(NodeId, NodeId, &dyn AnyValue) -> Option<Claim>,
     pub promised_epoch: fn(&dyn AnyValue) -> Option<u64>,
     pub claims_in_persist: fn(&dyn AnyValue) -> Vec<Claim>,

@@ -1,4 +1,5 @@
-//! Values whose types only their machine knows.
+//! Messages, requests, records and timers with their types erased. Only the protocol's state
+//! machine knows the types, so the runtime is compiled once for all protocols.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -75,4 +76,6 @@ pub(super) fn downcast_ref<T: 'static>(value: &dyn Any) -> &T {
     value.downcast_ref().expect(WRONG_TYPE)
 }
 
+/// The panic message for a value that is passed to another type of state machine than the one that
+/// created it.
 const WRONG_TYPE: &str = "a machine is given what is its own";

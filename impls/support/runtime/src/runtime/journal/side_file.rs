@@ -1,8 +1,12 @@
 //! The file next to a journal, for [`Bulk`](crate::Bulk) data, which may be damaged.
 //!
-//! The file holds the bulk data of a checkpoint, or of each frame of a journal. A frame's data is
-//! durable before the frame is written. Only the checkpoint or the frames know the file's
-//! structure. A start accepts any content, and treats a missing file as empty.
+//! Bulk data is data that a node can lose for a while. It is kept outside the journal, because a
+//! journal with a damaged byte is refused completely.
+//!
+//! The file holds the bulk data of a checkpoint, or of each frame of a journal. A *frame* is a
+//! batch of records that is written atomically. A frame's data is durable before the frame is
+//! written. Only the checkpoint or the frames know the file's structure. A start accepts any
+//! content, and treats a missing file as empty.
 
 use super::disk::DiskFile;
 use super::folder::DataFolder;
@@ -17,6 +21,8 @@ pub(super) struct SideFile {
 }
 
 impl SideFile {
+    /// Returns a side file without data. `generation` is the number in the name of the checkpoint
+    /// or journal that the file belongs to.
     pub(super) fn empty(generation: u64) -> Self {
         SideFile {
             name: file_name(BULK, generation),
