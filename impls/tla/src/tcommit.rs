@@ -32,6 +32,7 @@ const BUGS: &[Bug] = &[Bug {
     about: "a resource manager commits as soon as it is prepared itself",
     source: "own: `canCommit` without its quantifier, so it covers a single resource manager",
     property: TC_CONSISTENT,
+    // Checks find the bug whether writes to disk are instant (`atomic`) or take time (`staged`).
     hosts: &["atomic", "staged"],
     check_args: &["--nodes", "3"],
     run_args: &[],

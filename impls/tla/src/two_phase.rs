@@ -58,6 +58,7 @@ const BUGS: &[Bug] = &[Bug {
     about: "the transaction manager commits as soon as one resource manager is prepared",
     source: "own: `TMCommit` with tmPrepared # {} instead of tmPrepared = RM",
     property: TC_CONSISTENT,
+    // Checks find the bug whether writes to disk are instant (`atomic`) or take time (`staged`).
     hosts: &["atomic", "staged"],
     check_args: &["--nodes", "3"],
     run_args: &[],
