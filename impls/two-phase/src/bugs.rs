@@ -2,9 +2,14 @@
 //! Each bug is a single guarded expression in the protocol's code, which tests its variant of
 //! [`Wrong`].
 //!
-//! AC1 to AC5 are the rules of atomic commitment (BHG §7.3): all decisions are the same; a decision
-//! is final; a commit requires a yes from all; if all vote yes and nothing fails, the decision is
-//! to commit; and all nodes decide once failures are repaired.
+//! BHG is Bernstein, Hadzilacos & Goodman 1987, and MLO is Mohan, Lindsay & Obermarck 1986. AC1 to
+//! AC5 are the rules of atomic commitment (BHG §7.3): all decisions are the same; a decision is
+//! final; a commit requires a yes from all; if all vote yes and nothing fails, the decision is to
+//! commit; and all nodes decide once failures are repaired.
+//!
+//! `hosts` says where a bug can be found. `STAGED_AND_RUN` means in a check in which writes to disk
+//! take time, and in a run. An entry without a variant is a published bug that this implementation
+//! cannot have; its text gives the reason after "not shown".
 
 use tribunal_machine::bugs::{STAGED_AND_RUN, wrong_versions};
 

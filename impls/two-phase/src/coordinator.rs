@@ -7,6 +7,8 @@
 //! Presumed abort (MLO §3): an abort needs no record and no acknowledgement, because an unknown
 //! transaction counts as aborted. A commit is durable before it is sent, and is repeated until all
 //! writers have acknowledged it.
+//!
+//! MLO is Mohan, Lindsay & Obermarck 1986, and BHG is Bernstein, Hadzilacos & Goodman 1987.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -71,6 +73,7 @@ impl TwoPhase {
             incarnation: self.incarnation,
         };
 
+        // There are no elections here. `Span::Election` is simply the runtime's long timeout.
         step.outputs.set_timer(Timer::Votes(txn), Span::Election);
         for (node, operations) in split_by_owner(&operations, step.config) {
             step.send(node, Message::Execute { txn, operations });
@@ -97,7 +100,8 @@ impl TwoPhase {
                 executed,
                 ..
             }) => {
-                // Only a participant's first execution counts.
+                // Only a participant's first execution counts. A participant that has lost its
+                // locks executes the transaction again if a duplicate of the request arrives.
                 executed.entry(from).or_insert((execution, seen));
                 if executed.len() == participants(&*operations, step.config).len() {
                     self.ask_for_votes(txn, step);
@@ -169,6 +173,7 @@ impl TwoPhase {
 
         match self.coordinated.get_mut(&txn) {
             Some(CoordinatorState::Voting { .. }) if is_no => {
+                // A participant votes no only if it has lost the execution that was counted.
                 self.abort(txn, Reason::Lost, Some(from), step);
             }
             Some(CoordinatorState::Voting { awaited, .. }) => {
@@ -272,6 +277,8 @@ impl TwoPhase {
     /// Repeats the commit to the writers that have not acknowledged it.
     pub(super) fn on_acks_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if let Some(CoordinatorState::Committed { unacked, .. }) = self.coordinated.get(&txn) {
+            // Repeat the commit only to other nodes, because a message to this node cannot be lost.
+            // So the special handling of such messages in `step.send` is not needed.
             for node in unacked.iter().filter(|node| **node != step.config.id) {
                 step.outputs
                     .send(*node, Message::Decided { txn, commit: true });

@@ -7,8 +7,12 @@
 //! Control for Distributed Database Systems" (1978), for wait-die.
 //!
 //! Every key belongs to one node. The node that receives a transaction coordinates it, and the
-//! owners of its keys participate. A *step* handles one input. Every step requests at most one
-//! *persist* (a write to disk), before all other outputs.
+//! owners of its keys participate. A participant *remembers* a commit, because others may ask about
+//! it, until the coordinator reports that it is *settled*: all writers have acknowledged it.
+//!
+//! A *step* handles one input. Every step requests at most one *persist* (a write to disk), before
+//! all other outputs. The *host* is the model checker, simulator or server that runs the state
+//! machine.
 //!
 //! ```text
 //!   coordinator   Executing ----------> Voting ----------> Committed -----> (none)
@@ -22,9 +26,9 @@
 //!
 //! # Start here
 //!
-//! [`TwoPhase`] is the state machine of a node, and [`Config`] configures it.
-//! [`model::system`] is its model, [`SERVER`] its server, and [`BUGS`] lists its seeded bugs. This
-//! example checks every state of a small cluster:
+//! [`TwoPhase`] is the state machine of a node, and [`Config`] configures it. [`model::system`] is
+//! a cluster of such nodes for the model checker, [`SERVER`] its server, and [`BUGS`] lists its
+//! seeded bugs. This example checks every state of a small cluster:
 //!
 //! ```
 //! use std::ops::ControlFlow;
@@ -41,11 +45,11 @@
 //!
 //! # Guarantees
 //!
-//! Committed transactions are strictly serializable. A transaction with the outcome `Never` has no
-//! effect. A client that retries after an abort begins a new transaction, which is younger than
-//! those that made the first one die. So wait-die prevents deadlocks, but does not guarantee that
-//! any attempt of a client succeeds. Like every two-phase commit, this one blocks: the locks of a
-//! participant in doubt stay until it learns the decision.
+//! Committed transactions are strictly serializable. A transaction that is reported as aborted
+//! (`Outcome::Never`) has no effect. A client that retries after an abort begins a new transaction,
+//! which is younger than those that made the first one die. So wait-die prevents deadlocks, but
+//! does not guarantee that any attempt of a client succeeds. Like every two-phase commit, this one
+//! blocks: the locks of a participant in doubt stay until it learns the decision.
 //!
 //! Messages before the decision are sent only once. If one is lost, the coordinator aborts the
 //! transaction after a timeout.
@@ -77,7 +81,8 @@
 //!   `--operations` for more attempts.
 //! - The search `three` checks only safety. All others check liveness too.
 //! - With `--bug`, *Counted Replies Are True*, *Participants Know The Truth* and *Commits Outlast
-//!   Doubt* are checked only with `--property`, so that the counterexample shows the harm.
+//!   Doubt* are checked only with `--property`. They fail early, and would end the search before
+//!   the bug does visible harm.
 //!
 //! # After the faults
 //!
@@ -178,7 +183,9 @@ pub struct Committed(pub Vec<OpResult>);
 /// The data that a participant must remember until the decision.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Prepared {
-    /// The execution for which the participant has voted.
+    /// The execution for which the participant has voted. An *execution* is a period in which the
+    /// transaction holds its locks on this node. A transaction that loses them and takes them again
+    /// has a new execution.
     pub execution: Execution,
     /// The participants that write.
     pub writers: BTreeSet<NodeId>,
@@ -302,8 +309,9 @@ impl TwoPhase {
         self.locks.waits_for()
     }
 
-    /// The decision for a transaction, if known. An abort is forgotten at once, and a commit once
-    /// all participants have acknowledged it.
+    /// The decision for a transaction, if known: true for a commit. An abort is forgotten at once,
+    /// so the result is never `Some(false)`. A commit is forgotten once all participants have
+    /// acknowledged it.
     pub fn decision(&self, txn: TxnId) -> Option<bool> {
         let coordinated = self.coordinated.get(&txn);
         let is_committed = matches!(coordinated, Some(CoordinatorState::Committed { .. }))
@@ -346,11 +354,14 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Sends a message that does not depend on this step's records, but on earlier ones.
+    /// Sends a message that does not depend on this step's records, but on earlier ones. Unlike
+    /// with `send_when_durable`, a message to this node itself is handled within the step.
     fn send(&mut self, to: NodeId, message: Message) {
         self.send_gated(to, message, Gate::Durable);
     }
 
+    /// Sends a message. `gate` says whether a message to another node waits until earlier persists
+    /// are durable.
     fn send_gated(&mut self, to: NodeId, message: Message, gate: Gate) {
         if to == self.config.id {
             self.to_itself.push_back(message);
@@ -484,11 +495,15 @@ impl Machine for TwoPhase {
         self.finish(step, outputs);
     }
 
+    /// Drops the oldest persists from the list. A search uses this as a shortcut, but only where
+    /// `on_persisted` would do nothing more, so no waiting message is lost.
     fn forget_outstanding(&mut self, count: usize) {
         self.outstanding.drain(..count.min(self.outstanding.len()));
     }
 
-    /// A transaction on the node's own keys needs no peer.
+    /// Makes a node with an empty data folder refuse clients until a peer has accepted it. The node
+    /// may have lost its data, and would otherwise serve transactions on its own keys, which need
+    /// no peer.
     fn folder_guard(_: &Config) -> FolderGuard {
         FolderGuard::HoldsClients
     }
@@ -525,6 +540,8 @@ impl TwoPhase {
             // transaction aborts.
             let is_own = txn.coordinator == step.config.id;
             let is_aborted = is_own && !durable.commits.contains_key(&txn);
+            // The second bug acknowledges the commit of a lost transaction, so it must lose one
+            // first.
             let drops_prepared = step.config.breaks(Wrong::PreparedDroppedOnRestart)
                 || step.config.breaks(Wrong::CommitOfUnknownAnswersOk);
             if is_aborted || drops_prepared {

@@ -1,5 +1,11 @@
 //! The participant: locks, execution, the vote and the decision.
 //!
+//! BHG is Bernstein, Hadzilacos & Goodman 1987, and MLO is Mohan, Lindsay & Obermarck 1986.
+//!
+//! An *execution* is a period in which a transaction holds its locks on this node. After a restart
+//! or a timeout, the locks are lost, and a duplicate request begins a new execution. The
+//! coordinator *counts* only the first execution that it hears of.
+//!
 //! Strict two-phase locking (BHG §3): a transaction takes no lock after it has released one, and
 //! its writes stay locked until the decision. The second round begins when all participants have
 //! executed the transaction, and each votes only for the execution that was counted. So a committed
@@ -44,6 +50,8 @@ impl TwoPhase {
         operations: Vec<Operation>,
         step: &mut Step<'_>,
     ) {
+        // The logical clock gives transactions their age. Those that this node begins later must be
+        // younger than this one.
         self.clock = self.clock.max(txn.stamp);
         // A duplicate request must not execute the transaction again.
         if self.participations.contains_key(&txn) || self.remembered.contains(&txn) {
@@ -59,11 +67,14 @@ impl TwoPhase {
 
         let waiting = ParticipantState::Waiting { operations };
         self.participations.insert(txn, waiting);
+        // Give up if the coordinator stays silent, unless it is this node. `Span::Election` is
+        // simply the runtime's long timeout.
         step.set_remote_timer(Timer::Held(txn), Span::Election);
         self.run_waiting(step);
     }
 
-    /// Executes all transactions that can have their locks now, and refuses those that must die.
+    /// Executes all transactions that can have their locks now. Refuses those that *die* by the
+    /// wait-die rule: a transaction never waits for an older one.
     pub(super) fn run_waiting(&mut self, step: &mut Step<'_>) {
         // A refused transaction releases its locks, which may let others run. So repeat until
         // nothing changes.
@@ -193,6 +204,7 @@ impl TwoPhase {
     fn vote_for(&mut self, txn: TxnId, prepared: Prepared, step: &mut Step<'_>) -> Vote {
         // Without writes, the decision makes no difference here (MLO §3).
         if prepared.writes.is_empty() {
+            // Release the locks and forget the transaction, just as for an abort.
             self.give_up(txn, step);
             return Vote::ReadOnly;
         }

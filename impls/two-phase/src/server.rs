@@ -59,8 +59,9 @@ impl Service for TwoPhase {
             .ok_or_else(|| Refusal::malformed(expected, TXN))
     }
 
-    /// Takes decisions from records, not from messages: with presumed abort, a late question about
-    /// a commit is answered with an abort.
+    /// Returns the decision in a record as a *claim*: a statement that the node logs, and that the
+    /// harness compares with those of other nodes. Messages make no claims, because with presumed
+    /// abort, a late question about a commit is answered with an abort.
     fn claim_in_record(record: &Record) -> Option<Claim> {
         match record {
             Record::Commit { txn, .. } | Record::Decided { txn, commit: true } => {
@@ -80,6 +81,7 @@ impl Service for TwoPhase {
         let code = match Reason::of(&why) {
             Some(reason) if reason.is_conflict() => Code::TXN_CONFLICT,
             Some(_) => Code::ABORT,
+            // The only refusal that is not an abort is for too few or too many operations.
             None => Code::MALFORMED_REQUEST,
         };
         Refusal::new(code, why)

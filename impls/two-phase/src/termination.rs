@@ -1,5 +1,8 @@
 //! Termination: a participant in doubt asks for the decision.
 //!
+//! BHG is Bernstein, Hadzilacos & Goodman 1987, and MLO is Mohan, Lindsay & Obermarck 1986. An
+//! *execution* is a period in which a transaction holds its locks on a participant.
+//!
 //! A participant that has voted yes can neither commit nor abort by itself. It asks the coordinator
 //! and, because that node may be down, the other writers (cooperative termination, BHG §7.4):
 //!
@@ -55,7 +58,8 @@ impl TwoPhase {
             return;
         }
         let commit = self.remembered.contains(&txn);
-        // After it reports an abort, this node must never vote yes on this execution.
+        // After it reports an abort, this node must never vote yes on this execution. After a
+        // commit, there is normally no execution left to give up.
         self.give_up(txn, step);
         step.send(from, Message::Decided { txn, commit });
     }

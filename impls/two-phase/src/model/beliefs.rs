@@ -1,5 +1,10 @@
 //! Properties that compare a node's beliefs about another node with what that node has done.
 //!
+//! Each row of the table is a belief, with the reasons why it does no harm after a restart or a
+//! late message. An *execution* is a period in which a transaction holds its locks on one
+//! participant. A late abort of a committed transaction is harmless, because its receiver is no
+//! longer in doubt.
+//!
 //! | belief about the other node | if the other node restarts | if its message is late |
 //! |---|---|---|
 //! | it has executed, with these results | it votes no on that execution | names its execution |
@@ -12,8 +17,8 @@
 //!
 //! A coordinator's own restart erases the first two beliefs, which aborts the transaction, and
 //! makes the coordinator ask for the acknowledgements again. The ids of its new transactions differ
-//! from all earlier ones. An abort leaves no state behind, and AC1 compares it with the other
-//! decisions.
+//! from all earlier ones. An abort leaves no state behind. The property AC1, that all nodes decide
+//! the same, compares it with the other decisions.
 
 use crate::{CoordinatorState, Execution, OpResult, ParticipantState, TxnId, Vote};
 use tribunal_machine::NodeId;
@@ -49,6 +54,8 @@ pub(super) fn properties() -> [Property<TwoPhaseSystem>; 3] {
 }
 
 fn check_coordinator(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
+    // `shown` is `None` while the node's outputs wait for its disk, so that its state is not
+    // visible to others yet. `believed` returns the state even then.
     let Some(machine) = cluster.shown(node) else {
         return Ok(());
     };
@@ -130,6 +137,8 @@ fn has_executed(
 }
 
 fn takes_part(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: NodeId) -> bool {
+    // The ghost records past events. Its `of` maps each transaction to the client's operation that
+    // it executes.
     cluster.ghost().of.get(&txn).is_some_and(|operation| {
         let [all, _] = system.participants(*operation);
         all.contains(&node)

@@ -20,6 +20,7 @@ pub(super) fn bases() -> Vec<Profile> {
         // the first write is a feature.
         Profile::new("pair", Bounds::of(2)),
         Profile::new("three", three),
+        // This search starts after the prefix `voted`.
         Profile::new("voted", three).behind("voted"),
     ]
 }
@@ -35,6 +36,7 @@ pub(super) fn features() -> Vec<Feature> {
         Feature::named(SKEW.name)
             .setting(SKEW.name, 1)
             .setting(KINDS.name, 0),
+        // A transaction reads a key and then writes it, which needs the stronger lock.
         Feature::named(UPGRADES).setting(KINDS.name, 1),
         Feature::named(THREE_KEYS).setting(KINDS.name, 2),
         Feature::named(LIMITS).setting(KINDS.name, 3),
@@ -47,6 +49,8 @@ pub(super) fn features() -> Vec<Feature> {
 /// which is of the feature's kind.
 pub(super) fn shows(feature: &str, cluster: &Cluster<TwoPhaseSystem>) -> bool {
     let ghost = cluster.ghost();
+    // The ghost records past events. Its `of` maps each transaction to the index of the client's
+    // operation that it executes.
     let is_first = |txn| ghost.of.get(txn) == Some(&0);
     let mut votes = ghost.voted.iter().filter(|((txn, _), _)| is_first(txn));
 

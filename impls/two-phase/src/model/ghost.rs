@@ -1,10 +1,12 @@
 //! The *ghost*: the history of a two-phase commit that its current state does not show. It has the
-//! votes, decisions, and responses to clients. The model updates it after each event of a node, and
-//! the properties read it.
+//! votes, decisions, and responses to clients. The model checker updates it after each event of a
+//! node, and the properties read it.
 //!
 //! A decision counts once it is final: as a record on a participant's disk, or as a response to a
-//! client. Messages are not checked, because a late reply about a finished transaction may say
-//! anything.
+//! client. A message does not count as a decision, because a late reply about a finished
+//! transaction may say anything. But a node that sends a commit must have it on disk.
+//!
+//! AC1 to AC4 are rules of atomic commitment (Bernstein, Hadzilacos & Goodman 1987, §7.3).
 
 use crate::{
     Committed, CoordinatorState, Durable, Message, Reason, TwoPhase, TxnId, Value, Vote, Writes,
@@ -18,7 +20,9 @@ use tribunal_search::system::{Draft, NodeEvent, Violation};
 /// The recorded history. It covers only transactions that write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// For each transaction, the index of the planned transaction that it executes.
+    /// For each transaction, the index of the *planned transaction* that it executes: the request
+    /// in the clients' fixed plan. A client that tries again after an abort causes several
+    /// transactions with one index.
     pub of: Map<TxnId, usize>,
     /// The first vote of each participant; for a coordinator, a yes is the record on its disk.
     pub voted: Map<(TxnId, NodeId), Vote>,
@@ -58,6 +62,7 @@ pub(super) fn observe(
     };
     match seen {
         NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
+        // The node has acted, and none of its outputs still waits for its disk.
         NodeEvent::Shown { after, .. } => {
             for (txn, coordinated) in after.coordinated() {
                 if let CoordinatorState::Executing { operations, .. } = coordinated {
@@ -128,7 +133,8 @@ impl TxnRecorder<'_, '_> {
             self.record_decision(*txn, node, true);
         }
         // A transaction that is no longer prepared has been decided. It committed if its writes are
-        // in the store.
+        // in the store. The keys were locked until the decision, so no other transaction has
+        // written them meanwhile.
         let mine = self.ghost.prepared.iter();
         let gone: Vec<(TxnId, bool)> = mine
             .filter(|((txn, at), _)| *at == node && !durable.prepared.contains_key(txn))
@@ -219,8 +225,8 @@ impl TxnRecorder<'_, '_> {
     }
 
     /// Records and checks a response. AC2: a client receives the decision. AC3: a commit needs all
-    /// votes. AC4: a transaction with only yes votes is not aborted, unless there was a timeout.
-    /// Crashed nodes are not counted.
+    /// votes. AC4: a transaction with only yes votes is not aborted, unless there was a timeout. A
+    /// crashed coordinator reports no abort, so AC4 needs no exception for it.
     fn on_answered(&mut self, operation: usize, outcome: &Outcome<Committed>) {
         let commit = match outcome {
             Outcome::Ok(_) => true,
@@ -252,6 +258,7 @@ impl TxnRecorder<'_, '_> {
                 self.check_durable(*txn, txn.coordinator);
             }
         }
+        // True if the response has the text of an abort after a timeout.
         let is_late = *outcome == Outcome::Never(Reason::Late.told());
         for txn in mine {
             let other = self.dissenters(txn, commit).next();
@@ -276,6 +283,7 @@ impl TxnRecorder<'_, '_> {
 /// identifies it.
 fn index_of_writes(writes: &Writes) -> Option<usize> {
     writes.values().find_map(|value| match value {
+        // The planned transaction with index `i` appends `i + 1`.
         Value::List(list) => usize::try_from(*list.last()?).ok()?.checked_sub(1),
         Value::Number(_) => None,
     })

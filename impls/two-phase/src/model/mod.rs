@@ -133,8 +133,9 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
 }
 
 impl TwoPhaseSystem {
-    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
-    /// the catalogue lists, and a false belief would end the search before that.
+    /// Returns whether the properties about *beliefs*, which compare what a node assumes of another
+    /// with the truth, are checked only if `--property` names them. A false belief fails early, and
+    /// would end the search before a seeded bug does the harm that the catalogue lists.
     fn waits_for_harm(&self) -> bool {
         self.bug.is_some()
     }
@@ -197,6 +198,8 @@ impl ModelSystem for TwoPhaseSystem {
 
     const NAME: &'static str = TwoPhase::NAME;
     const ABOUT: &'static str = TwoPhase::ABOUT;
+    /// Promises that the state machine and its properties meet the conditions of all reductions, so
+    /// that a search may skip more states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     /// The generated searches take less time than the predefined ones.
     const GENERATED_STATES: Option<u64> = Some(2_000_000);
@@ -233,6 +236,7 @@ impl ModelSystem for TwoPhaseSystem {
         features::shows(feature, cluster)
     }
 
+    /// Describes the cases in which a property is not checked, for the report.
     fn exemption(property: &str) -> Option<&'static str> {
         match property {
             "Blocked Stays Blocked" => Some("where no node is blocked"),
@@ -291,6 +295,8 @@ impl ModelSystem for TwoPhaseSystem {
                 false => read_all.clone(),
             },
             read: client >= changes,
+            // Each read begins only after the previous one has. All reads are equal, so other
+            // orders add nothing.
             follows: (client > changes).then(|| client - 1),
         };
         (0..changes + reads).map(planned).collect()
@@ -319,8 +325,9 @@ impl ModelSystem for TwoPhaseSystem {
         false
     }
 
-    /// A client tries again after an abort, as wait-die expects. That would not help a transaction
-    /// whose sum falls below its limit.
+    /// Returns whether a client begins the transaction again after an abort, as wait-die expects.
+    /// Unlike a retry, that is safe, because the first attempt cannot commit. It would not help a
+    /// transaction whose sum falls below its limit.
     fn may_renew(&self, operations: &Vec<Operation>) -> bool {
         !operations.iter().any(may_fall_too_low)
     }
@@ -371,6 +378,8 @@ impl ModelSystem for TwoPhaseSystem {
         properties::goals()
     }
 
+    /// Returns the values from which each simulation chooses at random. A repeated value is more
+    /// likely.
     fn draws() -> SeedParams {
         SeedParams {
             nodes: &[3, 3, 2, 4, 5],
@@ -383,6 +392,8 @@ impl ModelSystem for TwoPhaseSystem {
         }
     }
 
+    /// Returns whether the nodes in `core`, which are alive and connected, must serve clients. No
+    /// key has a copy, so that takes all nodes.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         let operations_max = self.config(NodeId(1)).operations_max;
         let fits = |index| self.transaction(index).len() <= operations_max;

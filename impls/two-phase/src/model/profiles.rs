@@ -1,5 +1,9 @@
 //! The predefined searches of a check of two-phase commit. Each tests for one kind of mistake,
 //! which `finds` describes.
+//!
+//! Two settings choose the transactions. With `KINDS`, the first transaction reads and appends to
+//! one key (1), writes three keys (2), or subtracts from a number that has a lower limit (3). With
+//! `SKEW`, each transaction reads one key and appends to the other.
 
 use super::{KINDS, SKEW, TwoPhaseSystem};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
@@ -29,9 +33,11 @@ pub(super) fn profiles() -> Vec<Profile> {
             .finds("a message arrives twice, or too late"),
         Profile::new("crash", set(of(2), &SKEW, 1).with(Limit::Crashes, 1))
             .finds("a restarted node forgets a lock, or reuses a transaction name"),
+        // Liveness would take too long with three transactions.
         Profile::new("three", set(of(3), &SKEW, 1).with(Limit::InFlight, 2))
             .without_liveness()
             .finds("transactions wait for each other in a cycle"),
+        // `WHOLE` is the usual name of the search within the default bounds.
         Profile::new(WHOLE, TwoPhaseSystem::default_bounds())
             .finds("nodes crash or stop between any two steps"),
     ]

@@ -1,5 +1,13 @@
 //! The properties of two-phase commit, and the goals. AC1 to AC5 are the conditions of atomic
 //! commitment in Bernstein, Hadzilacos & Goodman 1987, §7.
+//!
+//! The *ghost* records past events, such as votes and responses to clients. `cluster.believed`
+//! returns a node's state machine at any time. `cluster.shown` returns it only while none of its
+//! outputs waits for the disk.
+//!
+//! A `Recovery` looks for a path without faults from each `from` state to a `to` state, within the
+//! bounds that `grant` returns. With `repairs`, stopped nodes restart first. `exists` says whether
+//! such a path must exist, or must not.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -141,7 +149,8 @@ pub(super) fn weaknesses() -> Vec<Property<TwoPhaseSystem>> {
 }
 
 /// Returns the budget of timeouts for a recovery. All participants of every transaction may have to
-/// repeat a question. The three keys are on at most three nodes besides the coordinator.
+/// repeat a question. The model's transactions use at most three keys, so there are at most three
+/// participants besides the coordinator. Small bounds still get four timeouts.
 fn retry_bounds(bounds: Bounds) -> Bounds {
     let [writes, reads] = [Limit::Operations, Limit::Reads].map(|limit| bounds.get(limit));
     let participants = bounds.nodes.clamp(3, 4) - 1;
@@ -155,6 +164,7 @@ pub(super) fn goals() -> Vec<Goal<TwoPhaseSystem>> {
             name: "a transaction commits",
             about: "a client learns that its transaction has committed",
             needs: &[(Limit::Operations, 1)],
+            // `told` has the response to each transaction's client: true for a commit.
             reached: |_, cluster| cluster.ghost().told.values().any(|commit| *commit),
         },
         Goal {
@@ -285,6 +295,7 @@ fn yes_is_durable(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Jud
 }
 
 fn keys_read(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: NodeId) -> Vec<Key> {
+    // `of` maps a transaction to the client's operation that it executes.
     let Some(operation) = cluster.ghost().of.get(&txn) else {
         return Vec::new();
     };
