@@ -1,4 +1,5 @@
-//! Broadcast: proposals and commits (DSN §IV, phase 3).
+//! Broadcast: proposals and commits (DSN §IV, phase 3). DSN is the paper on Zab: Junqueira, Reed &
+//! Serafini, DSN 2011.
 //!
 //! The leader proposes while it writes: its proposals do not wait for its own disk, but it counts
 //! itself only for durable transactions. Proposals and commits are sent in zxid order. An
@@ -35,6 +36,8 @@ impl Zab {
             return step.answer(asked_by, Outcome::Never(why.into()));
         };
 
+        // The end of the history before this proposal. Until the persist completes, the history is
+        // durable at most up to there.
         let behind = self.history.last();
         let txn = Txn { zxid, call };
         self.history.extend(std::slice::from_ref(&txn));
@@ -86,8 +89,8 @@ impl Zab {
         step.outputs.send_gated(from, Message::Ack { zxid }, gate);
     }
 
-    /// Returns whether this follower has received UPTODATE; `None` if it has not taken over the
-    /// leader's history.
+    /// Returns this follower's progress: `None` before it has taken over the leader's history,
+    /// `Some(false)` from then until UPTODATE, and `Some(true)` afterwards.
     fn has_taken_over(&self) -> Option<bool> {
         match &self.role {
             Role::Following(following) => match following.phase {
@@ -110,6 +113,8 @@ impl Zab {
     /// The end of the durable part of this node's history.
     pub(super) fn last_durable(&self, step: &Step<'_>) -> Zxid {
         let persists = self.outstanding.iter().chain([&step.outstanding]);
+        // Each unfinished persist changes the history after its `behind`, so only the part up to
+        // the lowest `behind` is safely on disk.
         let touched = persists.filter_map(|persist| persist.behind);
         touched.fold(self.history.last(), Zxid::min)
     }
@@ -234,6 +239,8 @@ impl Zab {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
+        // Take the followers that have sent a message since the last timeout, and start a new
+        // count.
         let heard = leading.roll.call();
 
         // Without `check_quorum`, this timer runs only until the leader is established. `heard`

@@ -1,5 +1,12 @@
 //! The seeded bugs of Zab: the rule that each breaks, its source, and how to find it. Each bug is a
 //! single guarded expression in the protocol's code, which tests its variant of [`Wrong`].
+//!
+//! `hosts` says where a bug can be found: in a check in which writes to disk take time (`STAGED`),
+//! in such a check and in a run (`STAGED_AND_RUN`), or only in simulations (`SEEDS`).
+//!
+//! An entry whose text says "not shown" is a mistake that no check here can show, for the reason
+//! given. It usually has no variant. An entry with `of BUGS` copies its missing fields from the
+//! entry of the same name in that catalogue.
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, SEEDS, STAGED,
@@ -11,6 +18,7 @@ wrong_versions! {
     pub const BUGS = [
         AckBeforeLogSync = "ack-before-log-sync" {
             about: "a follower acknowledges a proposal before the proposal is durable",
+            // The issue is about NEWLEADER. This bug makes the same mistake for a proposal.
             source: "ZOOKEEPER-4646 (apache/zookeeper#1993), the same of a proposal",
             property: "Committed Log Durability",
             hosts: STAGED_AND_RUN,
@@ -101,6 +109,7 @@ wrong_versions! {
             hosts: STAGED,
             check_args: "--profile broadcast",
         }
+        // The variant of this bug is declared in `ELECTION_BUGS` below.
         "leader-never-gives-up" {
             about: "a would-be leader waits for a quorum forever, but the other nodes look for another leader, and have no quorum without it",
             source: "own: a leader without the time limit that ZooKeeper calls initLimit",

@@ -9,7 +9,9 @@ use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Call, Operation};
 use tribunal_machine::weight::OPEN_REQUESTS_MAX;
 
-/// Serves only to check old traces. It is not a seeded bug, because it only costs memory.
+/// A fixed bug of an earlier release, which is turned on only to replay that release's traces. It
+/// is not a seeded bug, because it only costs memory. The number tells it from Zab's other such
+/// bugs.
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(2, "requests-wait-without-limit");
 
 /// The response to a client.
@@ -47,6 +49,8 @@ impl Zab {
             return false;
         };
         let is_full = leading.pending.len() >= config.limits().count(OPEN_REQUESTS_MAX);
+        // The public `Config` cannot get new fields, so spare bits of `compact_keep` turn old bugs
+        // on.
         is_full && !NEVER_REFUSES.is_in(config.compact_keep)
     }
 
@@ -61,6 +65,7 @@ impl Zab {
 
     /// Applies a committed transaction to the store, and returns the response.
     pub(super) fn execute(&mut self, Txn { zxid, mut call }: Txn, config: &Config) -> Reply {
+        // A snapshot in progress may still need the value that this call overwrites.
         self.compactor.before_call(&self.store, &call);
 
         // The ticket lets the session recognise a retry, and repeat its response.

@@ -52,6 +52,7 @@ impl Zab {
         // Nodes that wanted to follow this one must learn which node to follow instead.
         if let Role::Looking(followers) = std::mem::replace(&mut self.role, following) {
             for follower in followers.keys().copied() {
+                // Send this node's state in the election, with its vote.
                 self.send_standing(follower, step);
             }
         }
@@ -59,7 +60,9 @@ impl Zab {
         self.inform_leader(leader, step);
     }
 
-    /// Tells the leader that this node follows it, once the leader can be reached.
+    /// Tells the leader that this node follows it, once the leader can be reached. `links` has an
+    /// entry for each reachable peer, which counts the attempts to follow that peer in the current
+    /// session.
     pub(super) fn inform_leader(&mut self, leader: NodeId, step: &mut Step<'_>) {
         if let Role::Following(following) = &self.role
             && following.leader == leader
@@ -146,7 +149,8 @@ impl Zab {
         if following.phase != FollowerPhase::Discovery {
             return;
         }
-        // The reply to an earlier attempt would bring a history without later proposals.
+        // Ignore the reply to an earlier attempt. This node has dropped the leader's proposals
+        // while it was not following, so the history of that attempt may lack them.
         if self.links.get(&from) != Some(&attempt) {
             return;
         }
@@ -165,6 +169,7 @@ impl Zab {
         // Sent after the persist: a node that forgot its promise could follow another leader.
         let promise = Message::AckEpoch {
             current: self.current,
+            // The end of this node's history. Only a seeded bug claims less.
             last: self.claimed_last(step.config),
             counts,
         };
@@ -185,6 +190,7 @@ impl Zab {
         let Some(learner @ Learner::Informed(_)) = leading.learners.get_mut(&from) else {
             return;
         };
+        // No epoch is chosen yet, so this promise answers an earlier NEWEPOCH.
         if leading.stage == LeaderPhase::Gathering {
             return;
         }

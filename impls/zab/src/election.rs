@@ -13,9 +13,9 @@
 //!      ^________________ the leader is lost: a new round ______________|
 //! ```
 //!
-//! Sessions lose no messages until they break, so nothing is repeated. A node asks its peers when
-//! it begins to look, and each peer that becomes reachable. The peers answer with their state, and
-//! each node tells all others when it changes its vote.
+//! A *session* is a connection between two nodes. It loses no messages until it breaks, so nothing
+//! is repeated. A node asks its peers when it begins to look, and each peer that becomes reachable.
+//! The peers answer with their state, and each node tells all others when it changes its vote.
 //!
 //! An election by itself is not safe: two nodes can both consider themselves the leader in the same
 //! round, because a voter can change to a better vote after it was counted. An epoch has only one
@@ -63,7 +63,8 @@ pub enum Standing {
 pub struct Notification {
     /// The round.
     pub round: u64,
-    /// The sender's vote. An observer may have none yet.
+    /// The sender's vote. An observer, which follows a leader but never counts in a quorum, may
+    /// have none yet.
     pub vote: Option<Vote>,
     /// The sender's state.
     pub standing: Standing,
@@ -80,7 +81,8 @@ pub struct Electorate<'a> {
     pub voters: &'a BTreeSet<NodeId>,
     /// The reachable nodes.
     pub linked: &'a BTreeSet<NodeId>,
-    /// True if the node waits for a better vote although a quorum agrees.
+    /// True if the node waits for a better vote although a quorum agrees. Servers do so by default.
+    /// Safety does not depend on the wait, so a search can leave it out to save states.
     pub settles_late: bool,
     /// True if votes are compared correctly. Only a seeded bug makes it false.
     pub is_order_total: bool,
@@ -91,7 +93,8 @@ pub struct Electorate<'a> {
 pub enum Effect {
     /// Send this to a peer.
     Tell(NodeId, Notification),
-    /// Wait a little for a better vote, then call [`Election::on_patience`].
+    /// Set a short timer to wait for a better vote, and call [`Election::on_patience`] when it
+    /// expires.
     Wait,
     /// Stop waiting.
     StopWaiting,
@@ -221,7 +224,8 @@ impl Election {
         }
     }
 
-    /// Looks for a leader in a new round. `own` is the vote for this node.
+    /// Looks for a leader in a new round. `own` is the vote for this node. Here and below, `of` is
+    /// the electorate of the election.
     pub fn begin(&mut self, own: Option<Vote>, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
         // Observers do not count, so they join any round of the voters.
         self.round = if of.is_voter() { self.round + 1 } else { 0 };
@@ -235,6 +239,7 @@ impl Election {
 
     /// Asks all reachable peers for their state, without starting a new round.
     pub fn ask_all(&mut self, of: &Electorate<'_>, effects: &mut Vec<Effect>) {
+        // `true` asks the peers to reply.
         self.notify_all(true, of, effects);
     }
 
@@ -262,6 +267,7 @@ impl Election {
         if heard.asks && !sent_all {
             effects.push(Effect::Tell(from, self.notification(false)));
         }
+        // With `false`, the wait for a better vote is not over.
         self.settle_if_agreed(false, of, effects);
     }
 
@@ -310,6 +316,8 @@ impl Election {
         // Votes count only within a round, so a later round starts from this node's own vote.
         let better = |than: Option<Vote>| than.is_none_or(|than| of.is_better(&vote, &than));
         let changes = match round.cmp(&self.round) {
+            // Ignore a vote of an earlier round. Its sender learns of this round from the reply, if
+            // it has asked for one.
             Ordering::Less => return false,
             Ordering::Equal => better(looking.proposal),
             Ordering::Greater => {

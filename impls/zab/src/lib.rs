@@ -9,7 +9,8 @@
 //! tree, watches or ephemeral nodes, and its members cannot change.
 //!
 //! A *step* handles one input. Every step requests at most one *persist* (a write to disk), before
-//! all other outputs.
+//! all other outputs. The *host* is the model checker, simulator or server that runs the state
+//! machine.
 //!
 //! ```text
 //!            settled      promises       NEWLEADER        quorum of acks
@@ -89,8 +90,9 @@
 //!
 //! The model leaves these things out:
 //!
-//! - Clients use one key. Their sessions are open from the start, and never expire. With `limit`, every
-//!   threshold of size or number is tiny, and further clients write other keys and open sessions.
+//! - Clients use one key. The clients' sessions, by which the store recognises retries, are open
+//!   from the start, and never expire. With the setting `limit`, every threshold of size or number
+//!   is tiny, and further clients write other keys and open sessions.
 //! - A message has two transactions or two parts of a snapshot, where a server has 512 (the settings
 //!   `batch` and `chunk`).
 //! - The voters never change, and a quorum is a majority of them.
@@ -100,11 +102,14 @@
 //!   nodes healed.
 //! - With `counter-max`, leaders step down by design, so simulations do not check *A Healthy Leader
 //!   Stays*.
-//! - Generated searches have `check-quorum` and `settle-late`, as servers do. The wait of
-//!   `settle-late` ends in the search `failover` and in simulations, but not together with every
-//!   other feature.
-//! - With `--bug`, the properties that begin with *Counted* are checked only with `--property`, so
-//!   that the counterexample shows the harm. With a safety bug, the same holds for liveness.
+//! - Besides its predefined searches, a check generates searches that combine pairs of features.
+//!   These have `check-quorum` and `settle-late` on, as servers do. But the timer of `settle-late`,
+//!   which ends the wait for a better vote, is not combined with every feature. It expires in the
+//!   search `failover` and in simulations.
+//! - The properties whose names begin with *Counted* compare the votes and acknowledgements that a
+//!   node counts with the truth. With `--bug`, they are checked only with `--property`, because
+//!   they would end the search before the bug does visible harm. With a safety bug, the same holds
+//!   for liveness.
 //!
 //! # After the faults
 //!
@@ -213,7 +218,8 @@ impl Config {
         }
     }
 
-    /// Returns the thresholds of size and number, which are encoded in `compact_keep`.
+    /// Returns the thresholds of size and number, which a model may lower. This public struct
+    /// cannot get a new field, so they are encoded in spare high bits of `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -402,7 +408,8 @@ struct LeaderState {
     promised: BTreeSet<NodeId>,
     /// The client requests that wait for their transactions to be committed.
     pending: Map<Zxid, RequestId>,
-    /// The followers that have sent a message since the last expiry of [`Timer::Quorum`].
+    /// The roll call: the followers that have sent a message since the last expiry of
+    /// [`Timer::Quorum`].
     roll: ActivityTracker,
 }
 
@@ -553,6 +560,7 @@ impl Zab {
         let own = self.own_vote(step.config);
         self.step_election(step, |election, electorate, effects| {
             election.begin(own, electorate, effects);
+            // With `false`, the wait for a better vote is not over.
             election.settle_if_agreed(false, electorate, effects);
         });
     }
@@ -632,6 +640,7 @@ impl Zab {
 
     /// Tells `to` the state of this node's election.
     fn send_standing(&self, to: NodeId, step: &mut Step<'_>) {
+        // With `false`, the message asks for no reply.
         let notice = self.election.notification(false);
         step.outputs.send(to, Message::Election(notice));
     }
@@ -811,7 +820,8 @@ impl Machine for Zab {
             node.guess_epochs_from_history();
         }
 
-        // There are no sessions yet. A single voter becomes leader when the timer expires.
+        // There are no sessions yet, so the election sends nothing, and the step has no outputs to
+        // pass on. A single voter becomes leader when the timer expires.
         let mut step = Step::new(context.config);
         let own = node.own_vote(context.config);
         node.step_election(&mut step, |election, electorate, effects| {
@@ -831,6 +841,7 @@ impl Machine for Zab {
             Input::Message { from, message } => self.on_message(from, message, &mut step),
             Input::Link { peer, up } => self.on_link(peer, up, &mut step),
             Input::Timer(Timer::Election) => self.on_election_timeout(&mut step),
+            // The wait for a better vote is over.
             Input::Timer(Timer::Settle) => self.step_election(&mut step, Election::on_patience),
             Input::Timer(Timer::Heartbeat) => self.on_heartbeat_timeout(&mut step),
             Input::Timer(Timer::Quorum) => self.on_quorum_timeout(&mut step),
@@ -844,7 +855,8 @@ impl Machine for Zab {
         self.outstanding.drain(..count.min(self.outstanding.len()));
     }
 
-    /// Every node answers local reads from its own copy.
+    /// Makes a node with an empty data folder refuse clients until a peer has accepted it. The node
+    /// may have lost its data, and would otherwise answer local reads from its empty copy.
     fn folder_guard(_: &Config) -> FolderGuard {
         FolderGuard::HoldsClients
     }

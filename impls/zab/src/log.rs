@@ -6,7 +6,7 @@ use super::Zxid;
 use tribunal_machine::object::Call;
 use tribunal_machine::weight::Weigh;
 
-/// One transaction.
+/// One transaction: an entry of the replicated history, which is Zab's log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Txn {
     /// The transaction's ID: its epoch, and its number in that epoch.
@@ -21,7 +21,8 @@ impl Weigh for Txn {
     }
 }
 
-/// The transactions of a node. The transactions up to the history's base are deleted.
+/// The transactions of a node. The transactions up to the history's base are deleted. In the names
+/// of the methods, *behind* means after.
 ///
 /// Two histories that contain the same zxid are equal up to it, because one leader created that
 /// transaction at the end of its own history. They may begin at different points.

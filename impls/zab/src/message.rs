@@ -30,7 +30,9 @@ pub enum Message {
         current: Epoch,
         /// The end of the sender's history.
         last: Zxid,
-        /// True if the promise is to this leader, and not to another node.
+        /// True if the promise is to this leader. False if the sender had already promised the same
+        /// epoch to another would-be leader, so that the promise must not count towards this
+        /// leader's quorum.
         counts: bool,
     },
     /// TRUNC: delete the end of your history.

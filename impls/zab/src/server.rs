@@ -52,8 +52,9 @@ impl Service for Zab {
         })
     }
 
-    /// Reports NEWLEADER and its acknowledgement as votes. The votes of an election bind no node,
-    /// but only one node gets as far as NEWLEADER in an epoch.
+    /// Reports NEWLEADER and its acknowledgement as votes. The node logs such a *claim*, and the
+    /// harness compares it with those of other nodes. The votes of an election bind no node, but
+    /// only one node gets as far as NEWLEADER in an epoch.
     fn claim_in_message(from: NodeId, to: NodeId, message: &Message) -> Option<Claim> {
         match *message {
             Message::NewLeader { epoch } => Some(Claim::Voted(from, epoch.into())),
@@ -118,8 +119,11 @@ impl ServerMachine for Zab {
         },
     ];
 
+    /// The model turns `check-quorum` off by default, but the server turns it on.
     const AS_MODEL: &'static [(&'static str, u8)] = &[(CHECK_QUORUM, 1)];
 
+    /// The fixed bugs that are restored to replay old traces. `since` is the first version of
+    /// traces with the fix.
     const FIXES: &'static [Fix] = &[
         Fix {
             bug: SENT_AT_ONCE,
@@ -139,6 +143,8 @@ impl ServerMachine for Zab {
     ];
 
     fn restore_bug(config: &mut Config, bug: LaterBug) {
+        // The public `Config` cannot get new fields, so spare bits of `compact_keep` turn old bugs
+        // on.
         config.compact_keep = bug.mark(config.compact_keep);
     }
 

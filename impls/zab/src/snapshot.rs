@@ -1,7 +1,7 @@
 //! Snapshots and compaction.
 //!
-//! A node replaces applied transactions with a snapshot of the object, as a single durable fact. If
-//! a follower needs transactions that the leader has deleted, the leader sends its snapshot. A
+//! A node replaces applied transactions with a snapshot of the object, in one atomic write to disk.
+//! If a follower needs transactions that the leader has deleted, the leader sends its snapshot. A
 //! snapshot contains only committed transactions, so it undoes only uncommitted ones.
 //!
 //! The snapshot of a large store takes many steps ([`compaction`]). On disk, it is recorded as a
@@ -14,18 +14,25 @@ use tribunal_machine::machine::{Outcome, RequestId};
 use tribunal_machine::object::{Answer, Store};
 use tribunal_machine::snapshot;
 
-/// Serves only to check old traces. It is not a seeded bug, because it only costs time.
+/// A fixed bug of an earlier release, which is turned on only to replay the traces of that
+/// release's nodes. It is not a seeded bug, because it only costs time. The number tells it from
+/// Zab's other such bugs.
+///
+/// The public `Config` cannot get new fields, so spare bits of `compact_keep` turn these bugs on.
+/// `unmarked` removes those bits, and returns the plain number.
 pub(super) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(1, "large-store-compacted-at-once");
 
 /// The state of the replicated object after all transactions up to the snapshot's head.
 pub type Snapshot = snapshot::Snapshot<Zxid>;
 /// A chunk of a snapshot.
 pub type Chunk = snapshot::Chunk<Zxid>;
+/// A snapshot of which only the first chunks have arrived.
 pub(super) type Arriving = snapshot::Arriving<Zxid>;
 
 /// The object of a snapshot, or the initial one if there is no snapshot yet.
 pub(super) fn restore_store(config: &Config, snapshot: &Snapshot) -> Store {
     if snapshot.head == Zxid::default() {
+        // `sessions_founding` is the number of client sessions that are open from the start.
         return Store::new(config.sessions_founding);
     }
     Store::from_parts(config.sessions_founding, &snapshot.parts)
@@ -55,6 +62,8 @@ impl Zab {
         let config = step.config;
         let is_correct = config.bug.is_none() && !COMPACTS_AT_ONCE.is_in(config.compact_keep);
         if is_correct && compaction::is_large(&self.store, config.limits()) {
+            // The most transactions that the history should hold is also the least for which a
+            // compaction begins.
             return self.compact_gradually(most, step);
         }
 
@@ -80,14 +89,16 @@ impl Zab {
 
         let base = self.base_keeping(keep, self.committed);
         self.compactor.cancel();
+        // Delete the transactions up to `base`.
         self.history.begin_behind(base);
         self.snapshot = snapshot.clone().into();
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
-    /// Begins a snapshot once the history outweighs the previous snapshot, and copies a little of
-    /// the store in each call. A transfer needs the previous snapshot and all that follows it, so
-    /// it postpones the compaction.
+    /// Begins a snapshot once at least `least` transactions follow the previous snapshot, and their
+    /// estimated size exceeds that snapshot's. Then copies a little of the store in each call. A
+    /// transfer needs the previous snapshot and all that follows it, so it postpones the
+    /// compaction.
     fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
         let weight = compaction::weight_in_entries(&self.snapshot);
         let mut due = least.max(weight);

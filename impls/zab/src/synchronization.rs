@@ -1,4 +1,6 @@
-//! Synchronization: all followers take over the leader's history (DSN §IV, phase 2).
+//! Synchronization: all followers take over the leader's history (DSN §IV, phase 2). DSN is the
+//! paper on Zab: Junqueira, Reed & Serafini, DSN 2011. A *learner* is a follower, or an observer,
+//! which does not vote. A *persist* is an atomic write to disk.
 //!
 //! ```text
 //!   leader                                   follower
@@ -98,6 +100,8 @@ impl Zab {
             let head = self.snapshot.head;
             return self.begin_transfer(to, Cursor::Snapshot { head, offset: 0 }, step);
         }
+        // `end_for` is the last transaction that this learner may have: an observer gets only
+        // committed ones. Anything later must be truncated too.
         let shared = self.history.floor(last.min(self.end_for(to, step.config)));
         if shared < last {
             let trunc = Message::Trunc { to: shared };
@@ -119,6 +123,7 @@ impl Zab {
                     // A snapshot replaces the parts so far: the leader may have compacted its
                     // history since it sent them.
                     *taken = Synchronized::default();
+                    // With `false`, chunks of different snapshots are never mixed.
                     taken.snapshot = snapshot::Arriving::gather(arriving, chunk, false);
                 }
                 Message::Diff(txns) => taken.txns.extend(txns),
@@ -147,11 +152,12 @@ impl Zab {
             .send_gated(from, Message::AckNewLeader { epoch }, gate);
     }
 
-    /// Takes over the leader's history and epoch, as a single fact: a new epoch with an old history
-    /// would win elections (DSN §IV, phase 2).
+    /// Takes over the leader's history and epoch in one atomic write: a new epoch with an old
+    /// history would win elections (DSN §IV, phase 2).
     fn take_over(&mut self, mut taken: Synchronized, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::EpochBeforeHistory) {
             step.persist_epoch(epoch_only(taken.epoch));
+            // Write the history in a second persist, so that a crash can fall between the two.
             step.split_persist();
         }
 
@@ -174,6 +180,7 @@ impl Zab {
             self.snapshot = snapshot.clone().into();
         }
 
+        // The record also changes the epoch, which is not durable until this persist completes.
         step.outstanding.epoch = true;
         step.persist_history(kept, Record::Synchronized(taken));
     }

@@ -9,11 +9,11 @@
 //!      | -- SNAP, DIFF, NEWLEADER ----------> |
 //! ```
 //!
-//! The papers send the history as one message. But a host breaks a session on which too much is
-//! waiting, and a leader must keep hearing from its quorum. Messages of a session arrive in order,
-//! so a PONG acknowledges a window, and makes room for the next. The PONG of an earlier heartbeat
-//! adds one window to those in flight, and proves nothing: the leader counts a follower from its
-//! ACK-NEWLEADER on.
+//! The papers send the history as one message. But a server's runtime breaks a session on which too
+//! much is waiting, and a leader must keep hearing from its quorum. Messages of a session arrive in
+//! order, so a PONG acknowledges a window, and makes room for the next. The leader cannot tell a
+//! late PONG for an earlier heartbeat from these, and then sends one window too many. That is
+//! harmless: the leader counts a follower only from its ACK-NEWLEADER on.
 //!
 //! Proposals that are made during the transfer are part of a later window, because NEWLEADER comes
 //! only at the current end of the history.
@@ -22,9 +22,9 @@
 //! link must carry that much within an election timeout. The leader continues to serve its clients'
 //! writes.
 //!
-//! A compaction, a timeout or a broken session starts the transfer again. So the leader postpones its
-//! next automatic compaction, until the history has grown by the length of the snapshot. With a large
-//! store, it waits for four times the snapshot's weight.
+//! A compaction, a timeout or a broken session starts the transfer again. So the leader postpones
+//! its next automatic compaction, until the history has grown by the length of the snapshot. With a
+//! large store, it waits until the history has grown by four times the snapshot's estimated size.
 
 use super::{Config, LeaderPhase, Learner, Message, Role, Step, Wrong, Zab, Zxid};
 use tribunal_machine::later_bugs::LaterBug;
@@ -39,8 +39,9 @@ const WINDOW_MAX: usize = 2;
 /// a peer.
 const IN_FLIGHT_MAX: usize = 16;
 
-/// Serves only to check old traces. It is not a seeded bug, because a model's links have no limit
-/// in bytes.
+/// A fixed bug of an earlier release, which is turned on only to replay the traces of that
+/// release's nodes. It is not a seeded bug: no check could find it, because a model's links have no
+/// limit in bytes.
 pub(super) const SENT_AT_ONCE: LaterBug = LaterBug::new(0, "history-sent-at-once");
 
 /// The position of the next data to send to a follower.
@@ -55,6 +56,7 @@ pub(super) enum Cursor {
 /// The number of messages in a window. Small chunks make small windows, so that the short histories
 /// of models take several too.
 fn window(config: &Config) -> usize {
+    // The public `Config` cannot get new fields, so spare bits of `compact_keep` turn old bugs on.
     if SENT_AT_ONCE.is_in(config.compact_keep) {
         return usize::MAX;
     }
@@ -64,6 +66,8 @@ fn window(config: &Config) -> usize {
 impl Zab {
     /// Sends as many windows as may be in flight.
     pub(super) fn begin_transfer(&mut self, to: NodeId, mut cursor: Cursor, step: &mut Step<'_>) {
+        // `chunk_max` is also the number of messages in flight, so that a model with small chunks
+        // has few windows.
         let windows = (step.config.chunk_max / WINDOW_MAX).clamp(1, IN_FLIGHT_MAX);
         for _ in 0..windows {
             let Some(rest) = self.send_window(to, cursor, step) else {
@@ -126,9 +130,10 @@ impl Zab {
         learners.any(|learner| matches!(learner, Learner::Receiving(_)))
     }
 
-    /// Returns whether the history waits for the leader's disk before it is sent. A late follower
-    /// need not wait, because the leader counts itself separately. Before the leader is
-    /// established, not waiting would gain nothing.
+    /// Returns whether the history waits for the leader's disk before it is sent. An established
+    /// leader need not wait: a commit counts the leader's own copy only once that is durable.
+    /// Before the leader is established, it needs its own disk anyway, so not waiting would gain
+    /// nothing.
     pub(super) fn history_gate(&self) -> Gate {
         Gate::durable_unless(self.is_established())
     }

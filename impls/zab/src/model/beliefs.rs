@@ -13,8 +13,11 @@
 //!
 //! A node's own restart erases all of these beliefs. A node's epochs never go back on its disk, and
 //! neither does its history within an epoch, so the disk shows what the node has done. Only votes
-//! need the ghost, the model's record of past events. The last row only decides when a leader steps
-//! down, which every seed checks at its end.
+//! need the ghost, the model checker's record of past events. The last row only decides when a
+//! leader steps down, which every simulation checks at its end.
+//!
+//! The setting `settle-late` makes an election wait for a better vote. Only searches with that
+//! setting record all votes in the ghost.
 
 use crate::election::Vote;
 use crate::{Durable, FollowerInfo, FollowerPhase, LeaderPhase, Learner, Role, Zab, Zxid};
@@ -78,6 +81,7 @@ fn both_ways<A: Scope>(
     check: fn(&Zab, NodeId, &Durable) -> Judgement,
 ) -> Judgement {
     for (node, peer) in [(one, other), (other, one)] {
+        // Skip a node whose outputs still wait for its disk: no other node has seen its state yet.
         if let Some(zab) = cluster.shown(node) {
             check(zab, peer, cluster.durable(peer)).map_err(|why| format!("{node} {why}"))?;
         }
@@ -115,6 +119,7 @@ fn check_votes<A: Scope>(
 
     // All votes for a candidate are copies of its own vote, so check that one against its history.
     let true_vote = Vote {
+        // With a seeded bug, the epoch in memory can be lower than the true one on disk.
         epoch: zab.current.max(cluster.durable(node).current),
         zxid: zab.history.last(),
         leader: node,
@@ -158,7 +163,8 @@ fn check_quorums<A: Scope>(
     Ok(())
 }
 
-/// Returns whether the disk rules out a promise of this leader's epoch to another node.
+/// Returns whether a node with this disk may have promised this leader's epoch to this leader. A
+/// disk keeps only the latest promise, so one with a later epoch gets the benefit of the doubt.
 fn has_promised(disk: &Durable, leader: &Zab) -> bool {
     disk.accepted == leader.accepted || disk.accepted.epoch > leader.accepted.epoch
 }

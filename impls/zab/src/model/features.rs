@@ -1,5 +1,6 @@
-//! The bases and the features of Zab's generated searches. A *base* is a minimal search. A
-//! *feature* is a setting or a kind of event, which generated searches add to the bases.
+//! The bases and the features of Zab's generated searches, which a check builds by itself in
+//! addition to the predefined ones. A *base* is a minimal search. A *feature* is a setting or a
+//! kind of event, which generated searches add to the bases.
 
 use crate::{Config, Cursor, Learner, Role, Zab};
 use tribunal_machine::ActivityTracker;
@@ -15,17 +16,21 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
 use tribunal_search::low_limits;
 
-/// The settings that a real server has on. `settle-late` is not a feature of its own: only an
-/// election of three voters waits, and that has too many states for most pairs of features. The
-/// predefined search `failover` lets the wait end.
+/// The settings that a real server has on. With `settle-late`, an election waits for a better vote
+/// once a quorum agrees. It is not a feature of its own: only an election of three voters waits,
+/// and that has too many states for most pairs of features. The predefined search `failover` lets
+/// the wait end.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (SETTLE_LATE.name, 1)];
 
+/// Returns the bounds of a base. `rounds` is the number of further election rounds that a search
+/// covers.
 fn bounds(nodes: u8, writes: u8, rounds: u8) -> Bounds {
     Bounds::of(nodes)
         .with(Limit::Operations, writes)
         .with_setting(SETTINGS, ROUNDS.name, rounds)
 }
 
+/// Returns the bases. `behind` names the prefix that each starts from.
 pub(super) fn bases() -> Vec<Profile> {
     vec![
         Profile::new("pair", bounds(2, 1, 2)).behind(START),
@@ -53,6 +58,7 @@ pub(super) fn features() -> Vec<Feature> {
         setting(&COUNTER_MAX, 1),
         // Real servers compact by themselves, and keep some transactions.
         setting(&COMPACT_AFTER, 2).setting(KEEP.name, 1),
+        // With `chunk=0`, every snapshot takes several messages.
         setting(&CHUNK, 0).setting(BATCH.name, 1),
         setting(&CAS, 1),
         low_limits::feature(),
@@ -76,7 +82,9 @@ pub(super) fn shows<A: Scope>(
     feature: &str,
     cluster: &Cluster<ZabModel<A>>,
 ) -> bool {
+    // `believed` returns a node's state machine, even while its outputs wait for the disk.
     let mut nodes = cluster.nodes().map(|node| cluster.believed(node));
+    // The ghost records past events, such as proposals and deliveries.
     let ghost = cluster.ghost();
 
     if feature == CHECK_QUORUM.name {
@@ -98,6 +106,7 @@ pub(super) fn shows<A: Scope>(
     } else if feature == CAS.name {
         ghost.broadcast.values().any(is_cas)
     } else {
+        // The other features need no evidence besides their events, which the caller counts.
         true
     }
 }
@@ -108,6 +117,7 @@ fn has_checked_quorum(zab: &Zab) -> bool {
     let Role::Leading(leading) = &zab.role else {
         return false;
     };
+    // `roll` has the followers that the leader has heard since its last check.
     !leading.promised.is_empty() && leading.roll == ActivityTracker::default()
 }
 

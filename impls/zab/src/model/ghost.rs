@@ -1,6 +1,6 @@
 //! The *ghost*: the history of a Zab cluster that its current state does not show. It has the
 //! leaders, proposals and deliveries. A node *delivers* a transaction when it applies it. The model
-//! updates the ghost after each event of a node, and the properties read it.
+//! checker updates the ghost after each event of a node, and the properties read it.
 
 use std::ops::Bound::{Excluded, Included};
 use std::ptr;
@@ -26,7 +26,7 @@ pub struct Ghost {
     /// The last transaction that was compacted in the step of its first delivery, so that the ghost
     /// never saw it.
     pub unseen: Zxid,
-    /// The votes that were sent, each with its round and its voter.
+    /// The votes that were sent, each with its election round and its voter.
     pub(super) cast: Set<(u64, NodeId, Vote)>,
 }
 
@@ -67,6 +67,7 @@ pub(super) fn observe<A: Scope>(
         NodeEvent::Persisted { node, durable } => {
             recorder.record_proposals(node, durable.accepted, &durable.history)
         }
+        // The node has acted, and none of its outputs still waits for its disk.
         NodeEvent::Shown {
             node,
             before,
@@ -173,8 +174,9 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             let epoch = txns[0].zxid.epoch;
             let is_own = match self.ghost.primaries.get(&epoch) {
                 Some(primary) => primary.node == node,
-                // A leader whose outputs wait for a snapshot can propose before the model has
-                // observed it as a leader.
+                // The ghost sees a leader only once none of its outputs waits for the disk. Outputs
+                // leave in order, so an unfinished write, such as a snapshot, can delay that until
+                // after a proposal.
                 None => accepted == Promise { epoch, to: node },
             };
             if is_own && !begins_with(&self.ghost.broadcast, txns) {
@@ -360,6 +362,8 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     fn check_read(&mut self, operation: usize, reply: &Reply) {
         let Reply { zxid, answer } = reply;
         let seen = self.system.seen_before(operation);
+        // The client's `seen` is fixed in advance. It counts only once that transaction has really
+        // been delivered.
         if *zxid < seen && seen <= self.last_delivered() {
             let why = format!("a client that has seen {seen} received data as of {zxid}");
             self.report("Session Order", why);

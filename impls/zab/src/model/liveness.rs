@@ -1,5 +1,9 @@
 //! The properties of progress: the states that a Zab cluster must be able to reach once faults have
 //! ended.
+//!
+//! A `Recovery` looks for a path without faults from each `from` state to a `to` state, within the
+//! bounds that `grant` returns. With `repairs`, stopped nodes restart first. With `exists`, such a
+//! path must exist.
 
 use crate::{Role, Zab};
 use tribunal_machine::NodeId;
@@ -14,8 +18,8 @@ use tribunal_search::system::{
 
 const TERMINATION: &str = "Termination";
 
-/// The number of election rounds that a recovery may take. A leader that steps down begins a second
-/// round, and may still meet an earlier one.
+/// The number of election rounds that a recovery may take. One round is not enough: a leader that
+/// steps down begins a second round, and other nodes may still be in an earlier round.
 const RECOVERY_ROUNDS: u8 = 3;
 
 pub(super) fn properties<A: Scope>() -> [Property<ZabModel<A>>; 3] {
@@ -35,6 +39,8 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
             "without a quorum of voters, nor without check-quorum, where a leader may wait forever \
              for a silent follower"
         }
+        // Votes are compared with those that were sent only if elections wait for a better vote
+        // (`settle-late`).
         "Counted Votes Were Cast" => "in full without settle-late",
         LEADER_STAYS => "with counter-max, which makes leaders step down",
         _ => return None,
@@ -170,6 +176,7 @@ fn is_level<A: Scope>(cluster: &Cluster<ZabModel<A>>, node: NodeId, leader: &Zab
 }
 
 fn are_followers_level<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> bool {
+    // Unlike `shown`, `believed` also returns a node whose outputs still wait for its disk.
     let nodes = cluster.nodes().map(|node| cluster.believed(node));
     let mut leaders = nodes.filter(|zab| zab.is_established());
     leaders.all(|leader| learners(leader).all(|node| is_level(cluster, node, leader)))

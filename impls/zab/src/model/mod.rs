@@ -46,7 +46,8 @@ pub struct ZabModel<A: Scope> {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Call>,
-    /// The commands of the extra clients that the setting `limit` adds.
+    /// The commands of the extra clients that the setting `limit` adds. That setting lowers all
+    /// thresholds of size and number, so that a small search reaches them.
     further: Vec<Call>,
     /// True if only elections are checked, whatever the scope `A`.
     is_election_only: bool,
@@ -101,11 +102,13 @@ impl<A: Scope> ZabModel<A> {
     }
 
     fn checks_only_elections(&self) -> bool {
+        // The only scope that is a part of another system is `Elections`.
         self.is_election_only || A::PART_OF.is_some()
     }
 
-    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
-    /// the catalogue lists, and a false belief would end the search before that.
+    /// Returns whether the properties about *beliefs*, which compare what a node assumes of another
+    /// with the truth, are checked only if `--property` names them. A false belief fails early, and
+    /// would end the search before a seeded bug does the harm that the catalogue lists.
     fn waits_for_harm(&self) -> bool {
         self.config.bug.is_some()
     }
@@ -117,6 +120,7 @@ impl<A: Scope> ZabModel<A> {
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
         let chosen = A::BUGS.iter().find(is_chosen);
+        // The protocol is still safe if there is no seeded bug, or if the bug breaks only liveness.
         let is_safe = chosen.is_none_or(|bug| {
             let all = liveness::properties::<A>();
             all.iter().any(|property| property.name == bug.property)
@@ -173,7 +177,8 @@ fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
         batch_max: set(&BATCH).into(),
         chunk_max: set(&CHUNK).max(1).into(),
         compact_after: given(&COMPACT_AFTER).map(u64::from),
-        // `compact_keep` also encodes the low limits.
+        // The public `Config` cannot get a new field, so spare high bits of `compact_keep` hold the
+        // low limits.
         compact_keep: low.limits.mark(set(&KEEP).into()),
         sessions_max: low.sessions_max(usual.sessions_max),
         sessions_founding: founding_sessions(bounds),
@@ -264,6 +269,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         property == register::REPLICA_AGREEMENT
     }
 
+    /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         // In a search, this follows from Whoever Is Healed Catches Up.
         let mut all = vec![Property::left_behind(
@@ -331,6 +337,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Operation> {
         let operation = register::adopt(drawn)?;
         let call = register::logged_call(&self.bounds, index, &operation);
+        // The workload's operations replace the planned ones, so drop those from this index on.
         self.requested.truncate(index);
         self.requested.push(call);
         Some(operation)
@@ -377,6 +384,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn has_step_rules(&self) -> bool {
+        // Checks of elections leave out the rules about single steps. They are the checks that do
+        // not begin after an election.
         A::BEGINS_BEHIND_ELECTION && !self.is_election_only
     }
 

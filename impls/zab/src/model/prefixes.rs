@@ -1,4 +1,7 @@
 //! Event sequences that lead to interesting states of a Zab cluster, from which a check can start.
+//!
+//! `Break` ends a session without either node noticing. `Tell(a, b)` lets `a` learn the current
+//! state of its session with `b`, whether up or down.
 
 use crate::Request::Compact;
 use crate::{Message, Zab};
@@ -120,6 +123,7 @@ fn connect(one: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
 
 /// Crashes `node`, and notifies `other` that their session has ended.
 fn crash(node: NodeId, other: NodeId) -> Vec<PrefixStep<Zab>> {
+    // With 0, none of the node's unfinished writes survives.
     vec![Crash(node, 0), Tell(other, node)]
 }
 

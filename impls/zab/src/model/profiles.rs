@@ -19,10 +19,13 @@ fn set(bounds: Bounds, setting: &Setting, value: u8) -> Bounds {
 
 /// Returns the searches of the system `zab`.
 pub(super) fn whole() -> Vec<Profile> {
+    // With `CAS`, every second write is a compare-and-swap.
     let cas = |count| set(writes(count), &CAS, 1);
     let read = |count| writes(count).with(Limit::Reads, 1);
     let again = read(1).with(Limit::Retries, 1);
     let local = |reads| set(writes(1).with(Limit::Reads, reads), &LOCAL_READS, 1);
+    // `ROUNDS` is the number of further election rounds that a search covers. With 0, it stays
+    // small, because it stops at any new round.
     let crash = |count| set(writes(count).with(Limit::Crashes, 1), &ROUNDS, 0);
     let halts = set(writes(1).with(Limit::Halts, 2), &ROUNDS, 1);
     let compacting = set(writes(3).with(Limit::Timers, 1), &ROUNDS, 0);
@@ -73,7 +76,8 @@ pub(super) fn whole() -> Vec<Profile> {
         Profile::new("uncommitted", crash(2))
             .behind("uncommitted")
             .finds("uncommitted transactions of a former leader return"),
-        // A write without a zxid fails, and the read shows whether it took effect.
+        // The epoch has only one zxid, so a second write is refused. The read shows whether that
+        // write took effect anyway.
         Profile::new("epoch-ends", set(read(2), &COUNTER_MAX, 1))
             .finds("a leader continues after it has run out of zxids"),
         Profile::new("answers", read(1)).finds("a client never receives a response"),

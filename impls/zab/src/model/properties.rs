@@ -1,4 +1,7 @@
 //! The properties of a Zab cluster, named as in the paper and ZooKeeper's specification.
+//!
+//! The *ghost* (`ghost.rs`) records past events, such as leaders and deliveries. An *observed*
+//! property has no function here, because the ghost checks it as it records the events.
 
 use crate::{Durable, Zab};
 use tribunal_machine::quorum::majority;
@@ -93,7 +96,8 @@ pub(super) fn goals() -> Vec<Goal<ZabSystem>> {
             },
         },
     ];
-    // A first election needs no timer, so drop that need from the shared goals.
+    // A first election needs no timer, so drop that need. `register::goals` lists it first in each
+    // goal.
     let usual = register::goals().map(|goal| Goal {
         needs: &goal.needs[1..],
         ..goal
@@ -115,6 +119,7 @@ pub(super) fn established<A: Scope>() -> Goal<ZabModel<A>> {
         needs: &[],
         reached: |_, cluster| {
             let mut nodes = cluster.nodes();
+            // `shown` hides a node whose outputs still wait for its disk.
             nodes.any(|node| cluster.shown(node).is_some_and(Zab::is_established))
         },
     }

@@ -1,9 +1,9 @@
 //! The two systems to check: all of Zab, or only its elections.
 //!
 //! Both run the same [`Zab`] as a server. Its embedded election guarantees nothing: two nodes may
-//! settle on different leaders in one round. Discovery decides who leads an epoch, because a quorum
-//! promises the epoch durably, and synchronization lets the leader continue. So an election ends
-//! when a leader is established.
+//! settle on different leaders in one election round. Discovery decides who leads an epoch, because
+//! a quorum promises the epoch durably, and synchronization lets the leader continue. So an
+//! election ends when a leader is established.
 //!
 //! Checks of elections have no clients, which leaves room for more elections. So only the whole
 //! system checks that a leader has all deliveries.
@@ -28,7 +28,7 @@ pub trait Scope: Clone + Debug + Send + Sync + Sized + 'static {
     const PART_OF: Option<&'static str>;
     /// The seeded bugs that a check of this part can find.
     const BUGS: &'static [Bug];
-    /// True if a check begins with an established leader by default.
+    /// True if a check begins after the first election by default, with an established leader.
     const BEGINS_BEHIND_ELECTION: bool;
 
     /// The default bounds.
@@ -67,6 +67,7 @@ impl Scope for Whole {
     }
 
     fn wide_bounds() -> Bounds {
+        // Also let one session between two nodes break.
         Self::default_bounds().with(Limit::Breaks, 1)
     }
 
@@ -96,6 +97,7 @@ impl Scope for Elections {
     const BEGINS_BEHIND_ELECTION: bool = false;
 
     fn default_bounds() -> Bounds {
+        // With `rounds=0`, a search stops at any new election round, which keeps it small.
         Bounds::of(3)
             .with(Limit::Crashes, 1)
             .with_setting(ZabSystem::settings(), ROUNDS.name, 0)
@@ -105,7 +107,7 @@ impl Scope for Elections {
         profiles::elections()
     }
 
-    // These two are inline, so that they are compiled only where they are used.
+    // `#[inline]` keeps these two from being compiled unless they are used, which saves build time.
     #[inline]
     fn properties() -> Vec<Property<ZabModel<Self>>> {
         election_properties()

@@ -9,6 +9,8 @@ use tribunal_search::system::{Judgement, Property, Violation};
 
 const MONOTONIC: &str = "Nothing Goes Back";
 
+/// Returns the property's name and description, for all of Zab or only its elections. An *observed*
+/// property has no check of its own: `judge` reports its violations.
 pub(super) fn property<A: Scope>() -> Property<ZabModel<A>> {
     Property::observed(
         MONOTONIC,
@@ -26,6 +28,8 @@ pub(super) fn judge(node: NodeId, before: &Zab, after: &Zab) -> Option<Violation
 /// Compares a node before and after a step.
 fn check(before: &Zab, after: &Zab) -> Judgement {
     let (was, is) = (before.accepted(), after.accepted());
+    // A promise has an epoch, and the would-be leader `to` which it was made. Within an epoch, that
+    // leader must not change.
     if is.epoch < was.epoch || is.epoch == was.epoch && is.to != was.to {
         return Err(format!(
             "promised epoch {} to {}, and then {} to {}",
