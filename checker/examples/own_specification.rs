@@ -78,6 +78,7 @@ fn main() {
     // The register never decreases, so no order explains a read of 5 after the read of 9.
     history.push(called(Call::Read, 9, Some((10, Some(5)))));
     let order = check_calls(&MaxRegister, &history, &limits);
+    // `Some(5)` is the position in `history` of the call that no order explains: the last read.
     assert_eq!(order, Order::None(Some(5)));
     println!("5, then 9, then 5 again: not linearizable");
 }

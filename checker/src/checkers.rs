@@ -80,7 +80,9 @@ pub enum Checker {
     },
     /// [Local reads](local_reads): each read agrees with the log position that it reports.
     LocalReads,
-    /// [Unordered queues](total_queue): every element is delivered exactly once.
+    /// [Unordered queues](total_queue): every element is delivered exactly once. The check is that
+    /// of `Delivered(Delivery::ExactlyOnce)`, under the name `total-queue`. Unlike that variant, it
+    /// never switches to the checker of jobs.
     Drained,
     /// [Logs with offsets](offset_log): no message is lost, duplicated, moved or read out of order.
     OffsetLog,
@@ -173,6 +175,8 @@ impl Checker {
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
+            // The checker of isolation levels reads only `txn` operations. The bank is the other
+            // workload that can be checked under snapshot isolation.
             Checker::Level(level)
                 if level.guarantee == Guarantee::SnapshotIsolation
                     && !history.events.is_empty()
@@ -295,7 +299,8 @@ impl Checker {
         }
     }
 
-    /// The name of the checked property in reports, such as `linearizability` or `isolation`.
+    /// Returns the name that reports give to the kind of check, such as `linearizability` or
+    /// `isolation`. Several checkers may share it, unlike their `name` on the command line.
     pub const fn checker(self) -> &'static str {
         match self {
             Checker::Order(_) => "linearizability",

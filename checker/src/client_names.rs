@@ -14,7 +14,10 @@ const NAME_MAX: usize = 24;
 /// numbers.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientNames<'a> {
+    /// The history. For a packed history, only its outline: the header and the events of the
+    /// nemesis.
     history: Option<&'a History>,
+    /// The history in its compact in-memory form, if it was read that way.
     packed: Option<&'a PackedHistory>,
     /// True if a counterexample lists the events of its transactions.
     pub(crate) shows_events: bool,
@@ -66,6 +69,7 @@ impl<'a> ClientNames<'a> {
     /// Returns an operation's position in its file, as in `line 5–8, index 4–7, time 104–107`.
     /// Parts that the file lacks are left out.
     pub(crate) fn origin(self, invoked: u64, completed: Option<u64>) -> Option<String> {
+        // Only the checker of linearizability takes packed histories, and it uses `line` instead.
         let origin = self.history?.origin(invoked, completed)?;
         let mut parts = vec![origin.lines()];
         parts.extend(origin.indices());
@@ -86,6 +90,8 @@ impl<'a> ClientNames<'a> {
             .and_then(|it| it.clients.get(&process))
             .unwrap_or(&number);
         let field = self.history.and_then(History::client_field);
+        // Another tool's file may not name its clients. Its process numbers were then made up on
+        // import, and would mean nothing to the user.
         if field.is_none() && self.history.is_some_and(History::is_imported) {
             return "a client".to_owned();
         }

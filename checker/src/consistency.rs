@@ -171,6 +171,7 @@ pub fn check(
             staleness = Some(judged.staleness);
             judged.conclude(options.staleness)
         }
+        // The checkers of these properties are slow, so try the shortcut first.
         _ if property.is_searched() && is_linearizable(history, nil, &budget)? => Finding::Valid,
         _ => match decide(&ops, property, &budget) {
             // Ambiguous reads do not matter if a stronger property holds.
@@ -201,6 +202,7 @@ fn decide(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> Finding
     let judge: fn(&ReadsFrom, &Budget<'_>) -> PatternResult = match property {
         Property::Sequential => return sequential::check(ops, property, budget),
         Property::PerKeySequential => return sequential::check_per_key(ops, budget),
+        // `false`: the history is not known to be linearizable.
         Property::KAtomicity => return staleness::measure(ops, false, budget).conclude(1),
         Property::Regular | Property::Safe => return regular::check(ops, property),
         Property::CausalConvergence => causal::check_convergence,
@@ -246,6 +248,7 @@ fn has_stronger(ops: &OpTable<'_>, property: Property, budget: &Budget<'_>) -> b
         Property::MonotonicReads | Property::ReadYourWrites => Property::PerKeySequential,
         _ => Property::Sequential,
     };
+    // Search only if there is time left. The 0 is the memory in use.
     budget.allows(0) && matches!(decide(ops, stronger, budget), Finding::Valid)
 }
 

@@ -41,6 +41,7 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
             verdict = Verdict::Invalid(Witness::new("other-echo", &key, why, one));
         }
     }
+    // The report counts the whole history as one key.
     Ok(ValueReport::new(verdict, &operations, 1, echoes))
 }
 

@@ -41,6 +41,7 @@ pub(crate) fn value(it: &Value) -> usize {
         Value::Text(text) => allocated(text.len()),
         Value::List(list) => values(list),
         Value::Map(map) => {
+            // The heap memory of one entry, outside the nodes of the tree.
             let beside = |(name, it): (&String, _)| allocated(name.len()) + value(it);
             tree::<(String, Value)>(map.len()) + map.iter().map(beside).sum::<usize>()
         }
@@ -49,6 +50,7 @@ pub(crate) fn value(it: &Value) -> usize {
 
 /// Returns the number of bytes that a list of values holds on the heap.
 pub(crate) fn values<'a>(list: impl IntoIterator<Item = &'a Value>) -> usize {
+    // `beside` sums the heap memory of the elements, outside the list's own allocation.
     let (mut count, mut beside) = (0, 0);
     for it in list {
         count += 1;

@@ -23,8 +23,9 @@
 //! [`crate::is_linearizable_small`] on the history so far.
 //!
 //! An operation is *open* until it completes or fails. An open operation is in the order only if
-//! its effect is needed. Its response may later contradict its position. An order still shows that
-//! position, which a set of operations with a state would not.
+//! its effect is needed. Its response may later contradict its position. The order records that
+//! position, so a replay can test the response there. A mere set of placed operations with their
+//! final state could not.
 //!
 //! The alternative is to keep all configurations, each a set of operations and a state, and to
 //! extend them just in time at each response (Lowe 2017, "Testing for linearizability"). But a
@@ -192,9 +193,9 @@ impl<S: Specification> Incremental<S> {
 
     /// Repairs the order with `adapt`, or else searches for another one.
     ///
-    /// Also searches if there was no order. Some calls do more with their response than without,
-    /// such as an acquire of [`crate::specification::Lease`], so a response can make a history
-    /// valid.
+    /// Also searches if there was no order, because a response can make a history valid. For
+    /// example, an open acquire of a [`crate::specification::Lease`] is assumed to get the smallest
+    /// possible term. Its response may have a larger term, which explains other calls.
     fn update_order(&mut self, adapt: impl FnOnce(&Self, OpOrder) -> Option<OpOrder>) -> bool {
         let previous = self.order;
         self.order = previous.and_then(|order| adapt(self, order));
@@ -271,6 +272,7 @@ impl<S: Specification> Incremental<S> {
         let mut state = self.specification.initial();
         let mut found = None;
         // Keep the last position at which both the operation and the rest of the order are legal.
+        // `left` is the state after the inserted operation.
         for (place, next) in order.places().enumerate() {
             if place >= first
                 && let Some(left) = self.step(&state, index)

@@ -85,7 +85,7 @@ impl Default for Interner {
 }
 
 impl Interner {
-    /// Interns a value, and returns its symbol.
+    /// Interns a value, and returns its symbol. The symbol serves as the value's name.
     pub fn name(&mut self, value: &Value) -> Symbol {
         if let Value::List(values) = value {
             return values.iter().fold(Symbol::EMPTY, |front, last| {

@@ -88,6 +88,7 @@ pub fn check(history: &History, delivery: Delivery) -> Result<Report, HistoryErr
         breach = breach.or_else(|| find_repeat(&repeated));
     }
     let verdict = match breach {
+        // The history has only one queue, so the counterexample has no key.
         Some(breach) => Verdict::Invalid(breach.into_witness(&Value::Null)),
         None => describe_backlog(&jobs).map_or(Verdict::Valid, Verdict::unknown),
     };
@@ -149,6 +150,7 @@ fn read_runs<'a>(
         match job {
             Some(job) if runs > job.runs => (job.runs, job.seen_running) = (runs, Some(read)),
             Some(job) if job.runs == 0 && finals.contains(&read.invoked) => {
+                // Keep the earliest such read, and replace the latest.
                 job.overdue.get_or_insert([read; 2])[1] = read
             }
             _ => {}
@@ -188,6 +190,7 @@ fn find_overdue<'a>(accepted: &[Job<'a>]) -> Option<Breach<'a>> {
     // before the workers stopped.
     let waiting = jobs.iter().rev().take_while(|job| is_missing(job)).count();
     if probes.first().is_some_and(is_missing) {
+        // The range ends with the first probe, whose index in `accepted` is `jobs.len()`.
         return report_overdue(
             "stalled-workers",
             &accepted[jobs.len() - waiting..=jobs.len()],

@@ -22,8 +22,8 @@
 //! `[value, position]`; the value is null if the key was empty. All keys are empty at first.
 //! Positions are integers, and those of writes are above 0.
 //!
-//! Keys are checked one by one. So an open `set` may share its position with a `set` of another
-//! key, and the position of a read is not compared with later `set`s of other keys.
+//! Keys are checked one by one. So a `set` of unknown outcome may share its position with a `set`
+//! of another key, and the position of a read is not compared with later `set`s of other keys.
 //!
 //! The position of a `set` of unknown outcome is not known. The `get`s that saw it bound that
 //! position, and must leave room for it.

@@ -13,6 +13,8 @@
 //! A mistake in the model is never a verdict about the history. The verdict is unknown, and
 //! [`ModelSpec::failure`] has the mistake.
 //!
+//! A *final read* is one that the history marks as made after the system has settled.
+//!
 //! | module | content |
 //! |---|---|
 //! | `interface` | the trait [`Model`], and its types |

@@ -74,11 +74,13 @@ pub fn check(history: &History) -> Result<ValueReport, HistoryError> {
         operation.process = history.session_of(operation.process);
     }
 
+    // The replay goes through the operations, and reconstructs the log of each key.
     let mut replay = Replay::run(history, &operations, SendAnswers::Offsets)?;
     let mut verdict = judge(&replay);
 
     // If repeated messages were mistaken for offsets, they contradict the polls, so try the other
-    // interpretation.
+    // interpretation. That is only possible if every returned offset equals its message, which
+    // `has_offsets` rules out.
     let is_contradiction = matches!(&verdict, Verdict::Invalid(found) if found.property != LOST);
     if is_contradiction && !replay.has_offsets {
         drop(replay);

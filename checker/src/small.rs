@@ -7,6 +7,8 @@
 //! and that the specification allows. For a register that holds 0, it finds the order read, write,
 //! read in this history. With the two responses exchanged, there is no order.
 //!
+//! An operation without a response is *optional*: the order may leave it out.
+//!
 //! ```text
 //! 0..9   write 1
 //! 1..2   read -> 0

@@ -102,7 +102,8 @@ impl Spec {
         Spec::Own(CustomSpec::new::<S>(name, about, functions))
     }
 
-    /// Returns the model behind this specification, if it has one.
+    /// Returns the model behind this specification, if a user supplied the specification at run
+    /// time, such as a program in another language.
     pub const fn model(self) -> Option<&'static ModelSpec> {
         match self {
             Spec::Own(own) => own.model(),
@@ -150,8 +151,9 @@ impl Spec {
         }
     }
 
-    /// Returns true if an operation of this name suggests this specification. For `rmw-register`,
-    /// the updates that a counter also has do not count.
+    /// Returns true if a history with an operation of this name may be meant for this
+    /// specification. That is true of all its operations, except that the updates of `rmw-register`
+    /// that a counter also has do not count.
     pub fn allows(self, f: &str) -> bool {
         let is_shared = || f != "read" && Spec::Counter.allows(f);
         self.function(f).is_some() && !(self == Spec::RmwRegister && is_shared())
@@ -171,8 +173,9 @@ impl Spec {
         )
     }
 
-    /// Returns true if `nil` can declare that null stands for an unknown value. For all other
-    /// specifications, null means an empty result or plain success.
+    /// Returns true if a history may declare, with its setting `nil`, that a response of null
+    /// stands for an unknown value. For all other specifications, null means an empty result or
+    /// plain success.
     pub const fn has_unknown_values(self) -> bool {
         self.is_register()
             || matches!(

@@ -198,6 +198,7 @@ pub fn decide(
 ) -> Result<Report, HistoryError> {
     let (budget, all) = (Budget::new(limits), Transactions::of(history)?);
     let judged = analyze(&all, options, &budget);
+    // Keep the report, and drop the analysis, which is only needed to check other levels.
     Ok(judged.map_err(|repeated| repeated.into_error(history))?.0)
 }
 

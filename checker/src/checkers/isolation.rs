@@ -84,6 +84,7 @@ pub fn of_transactions_with_notice(
         }
         Conclusion::Unknown => &[],
     };
+    // Checking the other levels only adds to the report, so it gets a few seconds at most.
     let levels = analysis.levels(known, &follow_up_limits(&budget));
 
     // The other levels may settle an unknown verdict: a stronger level may hold, or a weaker level
@@ -92,6 +93,8 @@ pub fn of_transactions_with_notice(
         if levels.holds(level) == Some(true) {
             report.verdict = Conclusion::Valid;
             report.reason = None;
+            // The verdict is settled, so clear both the hint that a higher limit may help, and the
+            // name of the exhausted resource.
             report.limited = false;
             report.ran_out = None;
         } else if let Some(&weaker) = levels.broken.iter().find(|&&broken| level.implies(broken)) {
@@ -176,7 +179,9 @@ fn describe_anomalies(
     text
 }
 
-/// Checks a bank by its totals, and by the order of reads and transfers.
+/// Checks a bank by its totals, and by the order of reads and transfers. With `snapshots`, a read
+/// may see an old state, as under snapshot isolation. Otherwise, the bank must be strictly
+/// serializable.
 pub(super) fn check_bank(
     history: &History,
     overdrafts: bool,

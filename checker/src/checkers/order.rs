@@ -1,4 +1,7 @@
 //! Runs the checker of linearizability, and reports its result.
+//!
+//! Events are *tied* if a coarse clock gave them the same time. The reader of such a history
+//! guesses their order, and [`of_tied`] checks it without trusting that guess.
 
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, HistoryError, PackedHistory, Value};
@@ -61,8 +64,9 @@ pub fn of_packed_with_notice(
 /// The result of [`of_tied`].
 #[non_exhaustive]
 pub struct TiedOrderReport {
-    /// The report. Its counterexample shows only how far the longest partial order gets, because
-    /// most other evidence would rest on the guessed order.
+    /// The report. Its counterexample shows only how far the longest partial order gets. Most other
+    /// evidence, such as the first event without an order, would depend on the guessed order of the
+    /// tied events.
     pub report: CheckerReport,
     /// True if the history is also linearizable in the guessed order; `None` if that was not
     /// decided.
@@ -119,6 +123,7 @@ fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> Ch
 
     report.others = judged.others.iter().map(to_json).collect();
     report.broken = judged.broken;
+    // Every unknown verdict of this checker counts as limited, even if it names no resource.
     report.limited = report.verdict == Conclusion::Unknown;
     if let Verdict::Invalid(witness) = judged.verdict {
         report.unordered = Some(witness);
@@ -141,6 +146,7 @@ fn check_registers(
         return search_order(history, options, names);
     }
 
+    // Start the clock first, so that the later search gets only the time that is left.
     let budget = Budget::new(&options.limits);
     let Some(report) = check_as_transactions(history, options, names) else {
         return search_order(history, options, names);

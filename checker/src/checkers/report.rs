@@ -26,6 +26,8 @@ impl Proof<'_> {
     pub fn explanation(self, history: &History, names: ClientNames<'_>) -> Option<String> {
         match self {
             Proof::Order(witness) => Some(witness.explanation_with_names(names)),
+            // This is the only sentence that names a client. The JSON has its process number, so
+            // build the sentence again with `names`.
             Proof::Operations(witness) if witness["property"] == local_reads::SESSION_ORDER => {
                 local_reads::explain_session_order(history, names)
             }
@@ -112,6 +114,7 @@ impl CheckerReport {
             operations: summary.operations,
             completed_ok: summary.completed_ok,
             keys: summary.keys,
+            // Not every unknown verdict comes from a limit, so each checker sets this itself.
             limited: false,
             ran_out: limit.and_then(|limit| limit.resource),
             staleness: None,

@@ -12,6 +12,10 @@
 //!
 //! The last two are stronger than the first, and neither implies the other.
 //!
+//! A *node* here is a read or a write, as a vertex of the graph of ordering constraints. A cas has
+//! two nodes: its read and its write. A node's vector clock (`Clocks`) says which nodes of each
+//! session precede it. `KeyPositions` lists where each session writes each key.
+//!
 //! For example, these sessions disagree on the order of two concurrent writes. CC and CM allow
 //! that, and CCv does not:
 //!
@@ -46,7 +50,9 @@ pub(super) fn causal_order(sources: &ReadsFrom) -> OpGraph {
 /// (WriteCORead).
 pub(super) fn check_causal(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let graph = causal_order(sources);
+    // Every node advances the clocks, reads as well as writes.
     let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
+    // Index only the writes.
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
 
     for (read, source) in sources.reads() {

@@ -1,6 +1,9 @@
 //! Vector clocks over an acyclic graph of operations. A node's clock counts the operations of each
 //! session that precede the node. The consistency checkers use the clocks to compare two operations
 //! without searching the graph.
+//!
+//! A *node* here is a read or a write, as a vertex of the graph of ordering constraints. A cas has
+//! two nodes: its read and its write.
 
 use super::graph::OpGraph;
 use super::reads_from::{OpNode, ReadsFrom};
@@ -21,7 +24,8 @@ pub(super) struct Clocks {
 
 impl Clocks {
     /// Computes the clocks, or fails if the graph has a cycle. `counts` selects the nodes that
-    /// advance a clock.
+    /// advance a clock. A session guarantee selects only writes or only reads, because only one of
+    /// the two kinds shows which writes are visible.
     pub(super) fn new(
         sources: &ReadsFrom,
         graph: &OpGraph,

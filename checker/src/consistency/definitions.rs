@@ -241,7 +241,10 @@ fn has_guarantee(ops: &[ModelOp], guarantee: Property) -> bool {
     let (reads, writes): (Vec<usize>, Vec<usize>) =
         (0..ops.len()).partition(|&at| is_read(&ops[at]));
     let written: Vec<ModelOp> = writes.iter().map(|&at| ops[at].clone()).collect();
+    // The indices into `written`.
     let numbered: Vec<u64> = (0..written.len() as u64).collect();
+    // All four guarantees keep a session's writes to one key in order. Only monotonic writes also
+    // orders those to different keys, which `holds` checks.
     let is_own = |one: &ModelOp, other: &ModelOp| is_session(one, other) && one.key == other.key;
     any_order(&written, &is_own, &mut |order| {
         let place = |at: &ModelOp| order.iter().position(|it| it.invoked == at.invoked);
@@ -319,7 +322,8 @@ impl ReadViews<'_> {
         let reads = || self.reads.iter().copied().zip(seen.iter().copied());
         let writes = || self.writes.iter().copied().zip(self.places.iter().copied());
         let sees = |seen: u32, place: usize| seen >> place & 1 == 1;
-        // Monotonic reads: a later read of a session sees every write that an earlier read saw.
+        // Monotonic reads: a later read of a session sees every write that an earlier read saw. The
+        // last two guarantees include this one; the header of `sessions` says why.
         let forwards = reads().all(|(one, first)| {
             reads().all(|(other, second)| !follows(one, other) || first & !second == 0)
         });
@@ -344,8 +348,9 @@ impl ReadViews<'_> {
                     })
             }
             Property::WritesFollowReads => {
-                // A write comes after all writes that its session has seen, and a read that sees it
-                // also sees those.
+                // `before` has the writes that the read saw. A later write of its session comes
+                // after all of them, so `before` has no bit at or above `place`. Any read that sees
+                // this write also sees all of `before`.
                 forwards
                     && reads().all(|(read, before)| {
                         writes().all(|(write, place)| {

@@ -25,6 +25,7 @@ pub(super) enum Reason {
 
 pub(super) type OpEdge = digraph::LabeledEdge<Reason>;
 
-/// The graph of constraints. Its vertices are the nodes of operations, and auxiliary vertices that
-/// link groups of nodes.
+/// The graph of constraints. Its vertices are the reads and writes, called *nodes*, and some
+/// auxiliary vertices. An auxiliary vertex follows a group of nodes, so that one edge from it can
+/// replace an edge from each of them. That outgoing edge carries the reason.
 pub(super) type OpGraph = Digraph<Reason>;

@@ -12,6 +12,8 @@
 //! safe register promises nothing after such a write. A successful cas is a write, and also a read
 //! that its own write does not overlap. A read need not identify its write.
 //!
+//! In this file, a *slot* is the number of one value of the key.
+//!
 //! For example, this history is regular, though the second read returns an older value than the
 //! first. If the write had ended before the second read began, it would not even be safe.
 //!
@@ -29,6 +31,7 @@ pub(super) fn check(ops: &OpTable<'_>, property: Property) -> Finding {
     for ops in &ops.by_key() {
         let writes = WriteIndex::new(ops);
         for (number, op) in (0..).zip(&ops.list) {
+            // An operation with unknown outcome returned nothing, so there is nothing to check.
             if !op.is_certain() || writes.allows(number, op, property) {
                 continue;
             }
@@ -154,7 +157,8 @@ impl WriteIndex {
             }
         }
 
-        // Writes that ended before this time were overwritten before the read began.
+        // `least` is the earliest time at which the read's write may have ended. A write that ended
+        // before that was overwritten before the read began.
         let least = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
         match op.kind {
             RwKind::Write(_) => true,

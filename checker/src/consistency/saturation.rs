@@ -8,6 +8,9 @@
 //!
 //! For example, a session writes 1 and then 2, and another reads 1. The write of 2 cannot come
 //! before the write of 1, so it comes after the read.
+//!
+//! A *node* here is a read or a write, as a vertex of the graph of ordering constraints. A cas has
+//! two nodes: its read and its write. A read's *source* is the write that it returned.
 
 use super::causal::{causal_order, precedes};
 use super::clocks::Clocks;
@@ -18,10 +21,12 @@ use crate::linearizability::budget::Budget;
 
 /// Applies the rules until they add no edge, and returns the vector clocks of the resulting order.
 pub(super) fn saturate(sources: &ReadsFrom, budget: &Budget<'_>) -> Result<Clocks, EarlyExit> {
+    // `places` lists, for each key and session, the positions of the session's writes to the key.
     let places = KeyPositions::new(sources, &|node| SeenVia::Writes.includes(node));
     let mut graph = causal_order(sources);
     add_initial(sources, &places, &mut graph);
     loop {
+        // Compute the vector clocks of the order so far. Every node counts, reads and writes alike.
         let clocks = Clocks::new(sources, &graph, &|_| true, budget)?;
         let known = graph.edges.len();
         for (read, source) in sources.reads() {

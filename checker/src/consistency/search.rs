@@ -6,11 +6,15 @@
 //! read. No state is visited twice. Three rules reduce the search:
 //!
 //! - A read that is possible now is placed at once, because it changes nothing.
-//! - A value that a later operation must read becomes too old only if it will be written again.
+//! - A branch is abandoned if it pushes a value out of the k newest while a later operation must
+//!   still read it, unless the value can be written again.
 //! - The write that completed first is tried first.
 //!
 //! For example, `write 1, write 2, read 1`, one after the other, is refuted for k = 1 as soon as
 //! the second write is placed. For k = 2, the search finds an order.
+//!
+//! A *move* places one write. A read of any value except a given one (`RwKind::ReadOther`) is a
+//! failed cas.
 
 use super::Property;
 use super::operations::{OpTable, RwKind, ValueId};
@@ -70,7 +74,7 @@ pub(super) enum StaleStatus {
     /// An order exists, and its stalest read has this staleness.
     Found(usize),
     Refuted,
-    /// The search used up its moves or its budget.
+    /// The search made as many moves as it was allowed, or reached the limit of time or memory.
     Paused,
 }
 
@@ -222,7 +226,7 @@ impl<'a> StaleSearch<'a> {
 
         next.retain(|&op| self.may_write(self.op(op)) && self.precedence.is_ready(op));
         // Sort in descending order, so that `pop` yields the earliest completion. Ties go to the
-        // earliest invocation.
+        // earliest invocation. `!` flips all bits of a sort key, which reverses the order.
         sort_by_u64(&mut next, |&op| (!op).into());
         sort_by_u64(&mut next, |&op| !self.op(op).completed);
         let placed = self.placed.len();
@@ -288,7 +292,8 @@ impl<'a> StaleSearch<'a> {
         let mut state = Vec::new();
         self.precedence.write_state(&mut state);
         state.push(NONE);
-        // Without a limit on the staleness, the placed operations determine all values.
+        // Without a limit on the staleness, a read may return any value written so far, and the
+        // placed operations say which those are. Only a cas needs more: the newest value.
         let ages = if self.k == usize::MAX { 1 } else { self.k };
         for values in &self.values {
             let newest = values.iter().rev().take(ages).enumerate();
@@ -297,6 +302,8 @@ impl<'a> StaleSearch<'a> {
                 let is_seen = self.has_failed_cas || age == 0 || self.readers[slot as usize] > 0;
                 if is_seen { slot } else { NONE }
             }));
+            // Trailing placeholders say nothing. The keys stay distinguishable without them,
+            // because each slot belongs to one key.
             while state.pop_if(|slot| *slot == NONE).is_some() {}
         }
         state

@@ -5,6 +5,10 @@
 //! and Smith 2003). So everything that can be inferred is inferred first (`saturation`), which
 //! decides a single key with distinct values. Then, `search` tries orders session by session.
 //!
+//! Saturation works on a graph whose *nodes* are the reads and writes; a cas has one of each.
+//! `sources` has the nodes, and the write that each read returned. The result of saturation is a
+//! vector clock for each node, which counts the nodes of each session that must precede it.
+//!
 //! For example, each read here must come before the other session's write, so there is no order.
 //! Each key by itself has one.
 //!
@@ -25,6 +29,7 @@ pub(super) fn check(history: &OpTable<'_>, property: Property, budget: &Budget<'
     with_sources(history, property, &|sources| {
         let (clocks, ops) = (saturate(sources, budget)?, SearchOp::from_history(history));
         let sessions = SessionOrder::new(history, sources, &clocks);
+        // The search for stale reads, with k = 1: every read must return the newest value.
         let mut search = StaleSearch::new(history, &ops, 1, Box::new(sessions));
         let scope = match property {
             Property::PerKeySequential => " of the key",

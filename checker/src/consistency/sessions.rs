@@ -18,14 +18,18 @@
 //! Otherwise, a client that wrote 1 and then 2 could read 1 and still satisfy read-your-writes, and
 //! a client that read 2 and then 1 would satisfy monotonic-reads.
 //!
-//! A single read reveals one value of one key, and nothing about other writes that it sees. So no
-//! history could break the last two guarantees. Here, they include monotonic-reads, as for a client
-//! that stays with one server.
+//! A single read reveals one value of one key, and nothing about other writes that it sees. It
+//! could always be said to see the earlier writes that the last two guarantees require, so no
+//! history could break them. Here, they therefore include monotonic-reads, as for a client that
+//! stays with one server.
 //!
 //! All four together are `causal-convergence`. If values are distinct, each guarantee can be
 //! decided exactly. Take for each read the minimal set that it must see. A write in this set to the
 //! read's key comes before the write that the read returned. There is an order exactly if this
 //! relation has no cycle together with the guarantee's own rules.
+//!
+//! A *node* here is a read or a write, as a vertex of the graph of ordering constraints. A cas has
+//! two nodes: its read and its write.
 //!
 //! For example, this history violates read-your-writes and keeps the other three guarantees:
 //!
@@ -44,7 +48,7 @@ use crate::linearizability::budget::Budget;
 pub(super) enum Pattern {
     /// A cycle, as a list of the graph's edges.
     Cycle(OpGraph, Vec<u32>),
-    /// A write that comes before a read of the initial value.
+    /// A write, and a later read that returned the initial value of its key, in that order.
     Initial(OpGraph, u32, u32),
     /// A write, a later one, and a read after both that returned the first.
     Overwritten(OpGraph, [u32; 3]),
@@ -111,6 +115,8 @@ pub(super) fn monotonic_reads(sources: &ReadsFrom) -> PatternResult {
 
 /// Checks that no read returns a write that comes before an earlier write of its session.
 pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
+    // This guarantee concerns only a session's own writes. Reading a write obliges the session to
+    // nothing, so the graph starts without edges from writes to their reads.
     let mut graph = OpGraph::new(sources.nodes.len());
     // A read's source must follow all other writes of the read's session to the same key.
     for nodes in &sources.sessions {
@@ -214,6 +220,8 @@ pub(super) fn check_arbitration(
     shows: SeenVia,
     budget: &Budget<'_>,
 ) -> PatternResult {
+    // A node's vector clock counts, for each session, the nodes of the kind `shows` that precede it
+    // in `graph`. `places` indexes the same nodes by key.
     let clocks = Clocks::new(sources, &graph, &|node| shows.includes(node), budget)?;
     let places = KeyPositions::new(sources, &|node| shows.includes(node));
     for (read, source) in sources.reads() {

@@ -7,14 +7,17 @@
 //!
 //! - The number of writes that lie completely between a read and its write is a lower bound.
 //! - Any order that was found is an upper bound.
-//! - Between the two, `search` tries orders for each k. This is exponential only in the number of
-//!   overlapping writes, and does not need distinct values.
+//! - Between the two, the module `search` tries orders of the operations for each k. This is
+//!   exponential only in the number of overlapping writes, and does not need distinct values.
 //!
 //! If a search reaches a limit, the result is an interval. A cas must find the newest value
 //! whatever k is. A failed cas must find one of the k newest values, except its expected one.
 //!
 //! For example, in `write 1, write 2, write 3, read 1`, one after the other, two writes lie between
 //! the read and its write. The smallest k is 3.
+//!
+//! A *move* of a search places one write in its order. An operation is *needed* if every order must
+//! contain it. A *slot* is a pair of a key and a value, identified by a number.
 
 use std::fmt;
 
@@ -101,6 +104,7 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
 
     // The stalest key decides.
     for part in &history.by_key() {
+        // Stop when the time is up. The 0 is the memory in use.
         if !budget.allows(0) {
             // The unchecked keys could be staler, so no upper bound is known.
             all.staleness.at_most = None;
@@ -146,6 +150,8 @@ struct KeyStaleness<'a> {
 impl<'a> KeyStaleness<'a> {
     fn new(history: &'a OpTable<'a>) -> Self {
         let known = ReadsFrom::new(history);
+        // `ReadsFrom` numbers reads and writes as nodes, with two for a cas. Map a node to its
+        // operation.
         let op_of = |node: u32| known.node(node).op as usize;
         let sources = known.reads().map(|(read, source)| ReadWithSource {
             read: op_of(read),
@@ -179,6 +185,7 @@ impl<'a> KeyStaleness<'a> {
             // Any order gives an upper bound.
             if most.is_none() {
                 let mut search = self.search(usize::MAX);
+                // The 0 says that no memory is held outside the search.
                 match search.run(moves, 0, budget) {
                     StaleStatus::Found(stale) => most = Some(stale.max(least)),
                     StaleStatus::Refuted => {
@@ -285,6 +292,7 @@ fn without_unseen_writes(
     ops: &[SearchOp],
     sources: &mut [ReadWithSource],
 ) -> Vec<SearchOp> {
+    // `key_of` has one entry for each slot.
     let mut is_read = vec![false; history.key_of.len()];
     for slot in ops.iter().filter_map(|op| op.kind.reads()) {
         is_read[slot as usize] = true;

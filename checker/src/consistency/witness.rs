@@ -1,4 +1,9 @@
 //! Counterexamples to the consistency models of registers, as data and in words.
+//!
+//! An `op` is an index into `OpTable::list`, which has only the operations that matter to the
+//! check. An `operation` is an index into all operations of the history. A *slot* is a pair of a
+//! key and a value, identified by a number. A *node* here is a read or a write, as a vertex of the
+//! graph of ordering constraints. A cas has two nodes: its read and its write.
 
 use std::fmt;
 
@@ -225,6 +230,7 @@ pub(super) fn overwritten(
     let seen = labels.name(read.operation);
     let [source, later] = [source, later].map(|write| write.map(|write| labels.name(write)));
     let is_failed_cas = matches!(read.kind, RwKind::ReadOther(_));
+    // The caller checks each key separately, so the table has only one initial value.
     let is_initial = read.kind.reads() == Some(ops.initial[0]);
     let why = match (source, later) {
         (_, None) if is_failed_cas => {
@@ -385,7 +391,8 @@ fn describe_pattern(broken: &Pattern, proof: &Proof, name: &dyn Fn(u32) -> Strin
     }
 }
 
-/// Returns the name of a bad pattern in the paper that `causal` follows.
+/// Returns the name of a bad pattern in Bouajjani et al., "On Verifying Causal Consistency" (POPL
+/// 2017).
 fn pattern_name(broken: &Pattern, proof: &Proof, property: Property) -> &'static str {
     match broken {
         Pattern::Cycle(..) if is_in_causal_order(proof.claim()) => "CyclicCO",
@@ -484,8 +491,9 @@ impl ProofBuilder<'_> {
         }
     }
 
-    /// Adds the edges of a path or a cycle. The two edges at an auxiliary vertex are merged into
-    /// one, which takes the reason of the edge that leaves the vertex.
+    /// Adds the edges of a path or a cycle, which `row` lists by their indices. The two edges at an
+    /// auxiliary vertex are merged into one, which takes the reason of the edge that leaves the
+    /// vertex.
     fn add(&mut self, row: &[u32]) {
         let is_node = |vertex: u32| vertex < self.nodes;
         let edges = row.iter().map(|&at| (self.graph.edges[at as usize], at));

@@ -1,4 +1,6 @@
-//! Checks the convergence of one set, for `crdt`.
+//! Checks one set for `crdt`, the checker of eventual consistency. Any read may be stale except a
+//! *final read*: one that begins after the updates have settled, or that the history marks as
+//! final.
 //!
 //! Each element is checked against its own adds and removes. After `add 1; remove 1; add 1`, one
 //! after the other, a final read must have 1. If the remove overlaps the second add, a final read
@@ -43,6 +45,8 @@ impl<'a> ElementOps<'a> {
             self.was_seen && !is_initial && self.added.iter().all(|add| is_lasting(add));
 
         let lasting = self.added.iter().copied().filter(|add| {
+            // If every add is lasting, whichever of them the read saw has left the element in the
+            // set. Any of them can then serve as the evidence.
             let is_certain = is_proved_by_read || matches!(add.outcome, Outcome::Ok(_));
             is_certain && is_lasting(add)
         });
@@ -129,6 +133,7 @@ impl<'a, 'v> SetRead<'a, 'v> {
 struct SetHistory<'a, 'v> {
     initial: &'v FxHashSet<Value>,
     ops: &'v [ParsedOp<'a, Set>],
+    /// The invocation events of the final reads.
     finals: &'v FinalReads,
     elements: FxHashMap<&'v Value, ElementOps<'a>>,
     /// The elements that a final read must have, each with its add; `None` for an initial element.

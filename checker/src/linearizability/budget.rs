@@ -12,7 +12,8 @@ use super::limiter::Limiter;
 use crate::interrupt;
 use crate::verdict::Resource;
 
-/// [`Budget::allows_move`] checks the limits once for this many moves.
+/// [`Budget::allows_move`] checks the limits once for this many moves. A *move* is one step of a
+/// search, such as placing an operation in an order.
 const MOVES_IN_SLICE: usize = 16;
 
 /// Tracks the time and memory that a check has used, across all its threads.
@@ -123,6 +124,7 @@ impl<'a> Budget<'a> {
     ) -> T {
         let mut share = self.share();
         let mut may_run = |bytes| share.resize(bytes);
+        // The 0 says that no memory is held outside the engine and the object.
         run(&mut Limiter::new(&mut may_run, &*object.steps, 0))
     }
 

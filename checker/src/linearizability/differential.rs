@@ -1,5 +1,6 @@
 //! Differential tests: compare the engines with the definition of linearizability, and with each
-//! other.
+//! other. An *engine* is one of the algorithms that decide whether the calls on an object have a
+//! linearizable order.
 //!
 //! | module | holds |
 //! |---|---|

@@ -4,6 +4,11 @@
 //! and then a search. Zones are enough for a register with the writes 1, 2 and 3, while the writes
 //! 1, 2 and 1 need the search. An order from any engine counts only after it was replayed. If the
 //! search is stuck, a *window*, a span of the history around that point, may refute the history.
+//!
+//! *Zones* decide a register whose values are written only once, by comparing intervals of time. A
+//! *monitor* is an algorithm that decides linearizability for one kind of object, without trying
+//! all orders. A *move* is one decision of a search, such as to put a call next in the order. Moves
+//! also measure its work.
 
 use std::sync::Arc;
 
@@ -24,8 +29,9 @@ use crate::sort::sort_by_u64;
 /// The number of moves that each search makes before the next one has its turn.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
-/// The number of calls from which a search counts as long. It takes a tenth of a second or more,
-/// and a counterexample repeats it three times unless it has a window.
+/// The number of calls from which a search counts as long. It takes a tenth of a second or more.
+/// Without a window, the counterexample repeats it three times: to find the shortest refuted
+/// prefix, the call to blame, and the longest partial orders.
 const LONG_SEARCH_CALLS: u32 = 1 << 18;
 
 /// The moves for finding a window after a long search. They are a small part of that search's
@@ -293,6 +299,7 @@ impl ReadyCheck {
         Some(KeyChecker::Running(RunningCheck {
             object: Arc::clone(&self.object),
             timeline_bytes: timeline.bytes(),
+            // `None`: the search keeps no partial orders for a counterexample.
             search: depth_first(&self.object, &timeline, None),
             relaxed: relaxed_search(&self.object, &timeline),
             stall: Some(Stall::new(timeline.calls.len())),
@@ -322,6 +329,7 @@ impl ReadyCheck {
         let mut limiter = Limiter::new(may_run, &*self.object.steps, self.bytes());
         match self.object.steps.monitor(calls, &mut limiter)? {
             Decision::Refuted { mut blame } => {
+                // The blame is sorted by completion, and a call with unknown outcome has none.
                 blame.retain(|&call| !calls[call as usize].is_unknown());
                 sort_by_u64(&mut blame, |&call| calls[call as usize].completed.into());
                 Some(KeyChecker::Refuted(blame))

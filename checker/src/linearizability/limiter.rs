@@ -1,4 +1,8 @@
 //! Checks the limits of time and memory while an engine runs, rarely enough to be cheap.
+//!
+//! An *engine* is one of the algorithms that decide whether the calls on an object have a
+//! linearizable order. A *move* is one decision of a search, such as to put a call next in the
+//! order. Moves also measure its work.
 
 /// The number of moves between two checks of the limits.
 const MOVES_IN_SLICE: u32 = 64;
@@ -22,6 +26,7 @@ pub(crate) struct Limiter<'a>(Option<ActiveLimits<'a>>);
 struct ActiveLimits<'a> {
     /// The callback that receives the size in bytes, and returns whether to continue.
     may_run: &'a mut dyn FnMut(usize) -> bool,
+    /// The object under test, whose cache of states and steps grows during a search.
     steps: &'a dyn HeapSize,
     /// The size of everything except the engine and the object.
     base: usize,
@@ -76,6 +81,7 @@ impl ActiveLimits<'_> {
     /// Returns true, and counts a move, if no check is due yet.
     #[inline]
     fn has_moves(&mut self) -> bool {
+        // True if it is too soon for the next check.
         let is_soon = self.moves > 0 && self.steps.bytes() <= self.bytes;
         if is_soon {
             self.moves -= 1;

@@ -1,9 +1,13 @@
 //! Checks many keys in parallel, fairly and within limits.
 //!
-//! In each round, every undecided key gets a number of moves: eight times as many as in the
-//! previous round, or twice as many if they are a model's. So an obvious violation does not wait for
-//! a difficult key. The results are read only after a round, so the verdict does not depend on the
-//! number of threads.
+//! The scheduler works in passes, here called *rounds*. In each, every undecided key gets a number
+//! of moves: eight times as many as in the previous round, or twice as many if they are a model's.
+//! So an obvious violation does not wait for a difficult key. The results are read only after a
+//! round, so the verdict does not depend on the number of threads.
+//!
+//! A *move* is one decision of a search, such as to put a call next in the order. Moves also
+//! measure its work. A *model* here is a specification that a user supplies at run time, such as a
+//! program in another language. A model may allow *stale reads*, which return an earlier state.
 
 use std::time::{Duration, Instant};
 
@@ -37,7 +41,7 @@ const REMAINING_TIME: Duration = Duration::from_secs(10);
 /// The check of one key, which continues from round to round.
 pub(crate) struct KeyJob<'a> {
     pub(crate) key: &'a KeyHistory,
-    /// The only allowed engine.
+    /// The only algorithm that may be used; `None` lets the checker choose.
     engine: Option<Engine>,
     /// The key's checker. It exists only from the first turn to the last, so that the next key can
     /// reuse its memory.
@@ -47,7 +51,7 @@ pub(crate) struct KeyJob<'a> {
     pub(crate) furthest: Option<u32>,
     /// The calls that caused the refutation, as far as known, sorted by completion.
     pub(crate) blame: Vec<u32>,
-    /// The window that refuted the key, if there is one.
+    /// The short span of the history whose calls refuted the key, if there is one.
     pub(crate) window: Option<TimeWindow>,
     /// True unless an order was found that then failed its replay.
     pub(crate) is_sound: bool,
@@ -55,7 +59,7 @@ pub(crate) struct KeyJob<'a> {
     bytes: usize,
     /// The number of operations by which stale reads may go back; `None` without a limit.
     look_back: Option<usize>,
-    /// The history's ties, if the order of events with equal times is a guess.
+    /// The history with its *ties*, the events with equal times, if their order is a guess.
     ties: Option<&'a TiedHistory<'a>>,
     pub(crate) tied_result: TiedResult,
 }
@@ -80,6 +84,7 @@ impl<'a> KeyJob<'a> {
 
     pub(crate) fn of_tied(key: &'a KeyHistory, ties: &'a TiedHistory<'a>) -> Self {
         KeyJob {
+            // A history with stale reads is never checked with its ties.
             look_back: None,
             ties: Some(ties),
             ..KeyJob::new(key, None)
@@ -122,8 +127,8 @@ impl<'a> KeyJob<'a> {
     }
 
     /// Returns whether a refutation may be due to shortcuts in a model's steps, and turns those
-    /// shortcuts off. Calls that began after the furthest completion play no part in the
-    /// refutation.
+    /// shortcuts off. At first, a model tries only the likely values for a lost response. Calls
+    /// that began after the furthest completion play no part in the refutation.
     fn must_look_closer(&self) -> bool {
         if self.key.spec.model().is_none() {
             return false;
@@ -134,6 +139,8 @@ impl<'a> KeyJob<'a> {
         let until = furthest.map_or(NEVER, |call| call.completed);
 
         let involved = self.key.all_calls().filter(|call| call.invoked <= until);
+        // Equal calls share a class, and classes are numbered from 0 as they first occur. So this
+        // counts the classes that had begun.
         let classes = involved.map(|call| call.class as usize + 1).max();
         self.key.object.steps.look_closer(classes.unwrap_or(0))
     }
@@ -169,7 +176,8 @@ impl<'a> KeyJob<'a> {
                 self.is_sound = checker.order().is_some();
                 drop(checker);
             }
-            // Stale reads that go back further may allow an order.
+            // Stale reads that go back further may allow an order. The next turn builds a new
+            // checker with the larger limit, so the memory of this one is released below.
             SearchStatus::Refuted if let Some(operations) = self.look_back => {
                 self.look_back = Some(operations.saturating_mul(8));
                 self.progress = SearchStatus::Paused;

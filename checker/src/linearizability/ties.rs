@@ -2,8 +2,11 @@
 //!
 //! Such a history has its events in a guessed order. The history proves less than that order: one
 //! call precedes another if it ended at an earlier time than the other began, or if the same
-//! process made both. No call on another key adds to that, since a chain through it is no shorter
-//! than its times. A *tick* is a run of events with the same time.
+//! process made both. The calls of one process are a *session*. A *tick* is a run of events with
+//! the same time.
+//!
+//! Calls on other keys prove no more about this key. If a chain of them orders two of its calls,
+//! then either the chain stays in one session, or the times order those two calls too.
 //!
 //! Three checks take turns:
 //!
@@ -187,6 +190,7 @@ impl Ticks {
 
 impl TiedCheck {
     pub(crate) fn of_key(key: &KeyHistory, ties: &TiedHistory<'_>) -> TiedCheck {
+        // `NEVER - 1` lies after every event, so these are the calls of the whole history.
         let (guessed, operations) = key.calls(NEVER - 1);
         let processes = operations.iter().map(|it| ties.recording.process_of(*it));
         TiedCheck::new(&key.object, guessed, processes.collect(), &ties.ticks)
@@ -324,7 +328,8 @@ impl TiedCheck {
             SearchStatus::Paused => self.one_session = Some((process, checker)),
             SearchStatus::Explained => {
                 // This order ignores the other sessions, so it proves nothing. But it can guide a
-                // search that cannot look ahead.
+                // search that does not know which states later calls need, as for any object that
+                // is not a register.
                 let is_blind = self.search.as_ref().is_some_and(|it| !it.looks_ahead());
                 if let Some(order) = checker.order().filter(|_| is_blind) {
                     self.follow(&order);

@@ -6,7 +6,8 @@ use tribunal_histories::Value;
 
 use super::memo::{ModelCall, Outcome};
 
-/// The identity of a *class* of calls. The search cannot distinguish calls with the same key.
+/// The identity of a *class* of calls: a call with its response. The search cannot distinguish
+/// calls with the same `ClassKey`. It is unrelated to the keys of the history.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct ClassKey {
     pub(super) call: Arc<ModelCall>,

@@ -84,6 +84,7 @@ pub(super) fn state_text(state: &ModelState) -> String {
 /// Converts a set of possible states to a value for a counterexample.
 pub(super) fn states_value(states: &[Arc<ModelState>]) -> Value {
     match states {
+        // The empty set marks a step whose result could not be computed, so any state is possible.
         [] => Value::from("any state"),
         [only] => state_value(only),
         [first, others @ ..] => {
@@ -103,8 +104,10 @@ pub(super) fn part_line(part: &AnswerPart) -> String {
     format!("\n  response{}: {}", path.concat(), value_text(&part.value))
 }
 
+/// Describes a reply of the model, which the text calls "it".
 pub(super) fn reply_text(reply: &Reply) -> String {
     let outcomes = match reply {
+        // The model asked for a part of the server's response before it would give outcomes.
         Reply::Ask(_) => return "it looked at the response".to_owned(),
         Reply::Error(error) => return error.text.clone(),
         Reply::Outcomes(outcomes) => outcomes,
@@ -136,7 +139,8 @@ pub(super) fn doubt_text(doubt: Doubt) -> String {
     }
 }
 
-/// Names the undecided key of a model with the most unknown outcomes, if it has several.
+/// Names the undecided key with the most changes of unknown outcome. Returns `None` unless that key
+/// belongs to a model, and has at least two such changes.
 pub(crate) fn hardest_key<'a>(undecided: impl Iterator<Item = &'a KeyHistory>) -> Option<String> {
     let unknown_calls = |key: &KeyHistory| {
         let changes = key
@@ -215,6 +219,7 @@ impl Refusal<'_> {
     fn write_whole_values(&self, f: &mut fmt::Formatter<'_>, call: &str) -> fmt::Result {
         match &self.class.answer {
             Answer::Known(answer) => write!(f, "`{call}` returned {}", value_text(answer))?,
+            // `Echo` is a completion that only repeats the argument.
             Answer::Echo | Answer::Unknown => write!(f, "`{call}` succeeded")?,
         }
         let Some(state) = self.states.first() else {

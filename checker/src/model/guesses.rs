@@ -1,5 +1,6 @@
 //! Guesses the part of a response that a model asks for, if the outcome of the operation is
-//! unknown.
+//! unknown. A model asks by replying to a step with the path of that part, and is then called again
+//! with its value.
 //!
 //! The server chose a value, and no client received it. If a later operation saw that value, it is
 //! in the history of the key. Otherwise, any value will do that differs from all others and has the
@@ -12,6 +13,9 @@
 //! For example, `create()` returns an id. One call returned 3, a second timed out, and a later
 //! `list()` returned `[3, 7]`. The guesses for the second call are 7, which was seen and which no
 //! other `create()` returned, and the unseen numbers right above 0, 3 and 7.
+//!
+//! Calls with the same arguments and response form a *class*, and share its number. The classes of
+//! a key are numbered as they first occur.
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
@@ -28,8 +32,9 @@ use super::{numbered, numbers};
 /// The number of different responses that are sampled to learn which types an operation returns.
 const SAMPLES_MAX: usize = 64;
 
-/// The number of consecutive operations whose values may all be unseen. A run replaces a key before
-/// it has more unknown outcomes.
+/// The number of unseen values that are guessed above each known one. Each operation with unknown
+/// outcome may have used up one, so this many can come in a row. A run replaces a key before it has
+/// more unknown outcomes.
 const GAP_WIDTH: i64 = 8;
 
 /// The distance of made-up numbers from real ones. It gives them enough digits to be found in the
@@ -234,7 +239,10 @@ impl KeyValues {
         let mut seen = self.seen_values(question, classes);
         seen.retain(|value| parts.allow_type_of(value));
 
-        // A value that is only returned after the thorough classes counts as unseen for them.
+        // A gap must differ from the `known` values. A quick search excludes all values from the
+        // server. A thorough one excludes only those that it tries anyway. So a value that was
+        // returned only after the thorough classes can be a gap, because the refuted calls have not
+        // seen it.
         let known = match question.scrutiny {
             Scrutiny::Quick => &self.from_server,
             Scrutiny::Thorough { .. } => &seen,

@@ -81,6 +81,8 @@ impl Access {
 #[derive(Clone, Debug)]
 pub struct ModelState {
     text: Box<str>,
+    /// The model's own form of the state, in case it cannot restore the state from `text`.
+    /// Comparisons ignore it.
     saved: Option<Box<str>>,
 }
 
@@ -105,6 +107,7 @@ impl ModelState {
 
     /// Returns the approximate size in bytes, including the headers of its three allocations.
     pub(super) fn bytes(&self) -> usize {
+        // The second `size_of` is a rough allowance for those headers.
         2 * size_of::<ModelState>() + self.text.len() + self.saved().map_or(0, str::len)
     }
 }
@@ -132,7 +135,8 @@ pub struct StepRequest<'a> {
     pub operation: &'a str,
     /// The argument of the operation.
     pub argument: &'a Value,
-    /// The parts of the response that the model has asked for.
+    /// The parts of the response that the model has asked for. A model asks for a part that it
+    /// cannot predict, such as an id that the server chose.
     pub parts: &'a [AnswerPart],
     /// True if the request is sent again to see whether the reply is the same.
     pub is_repeat: bool,
@@ -150,7 +154,8 @@ pub struct AnswerPart {
 /// The reply of a model to a [`StepRequest`].
 #[derive(Clone, Debug)]
 pub enum StepReply {
-    /// All outcomes that a correct object may have. Empty if the model refuses the given parts.
+    /// All outcomes that a correct object may have. Empty if a correct object could not have
+    /// returned the given parts of the response.
     Outcomes(Vec<ModelOutcome>),
     /// The model needs the part of the response at this path.
     Ask(Vec<Value>),

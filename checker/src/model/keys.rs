@@ -1,4 +1,8 @@
 //! Converts a history to calls of a model on each key.
+//!
+//! A model may let a *stale* read return an earlier state, and an *eventual* read return anything
+//! until the system has settled. The history marks a read as *final* if it came after that. Calls
+//! with the same arguments and response form a *class*, and share its number.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,8 +22,8 @@ use crate::linearizability::calls::encode::{KeyHistory, KeyReader, collect_keys}
 use crate::linearizability::calls::object::{CallClass, Object};
 use crate::specification::{Effect, RawCall};
 
-/// The time by which one move may overrun the time limit before the model is no longer called. A
-/// search normally checks its limit only between moves.
+/// The time by which one step of the search for an order may overrun the time limit before the
+/// model is no longer called. The search normally checks its limit only between its steps.
 const DEADLINE_GRACE: Duration = Duration::from_secs(2);
 
 /// The requirement on the stale and eventual reads that a history marks as final.
@@ -37,7 +41,8 @@ pub(crate) fn split_keys(
     limits: &Limits,
     final_reads: FinalReads,
 ) -> Result<Vec<KeyHistory>, HistoryError> {
-    // A model that cannot describe itself gives no verdict, so there is nothing to check.
+    // A model that fails to list its operations and its initial state gives no verdict, so there is
+    // nothing to check.
     if model.interface().is_none() {
         return Ok(Vec::new());
     }
@@ -47,6 +52,7 @@ pub(crate) fn split_keys(
         .and_then(|time| time.checked_add(DEADLINE_GRACE));
     let context = Arc::new(CheckContext {
         model,
+        // The samples show which types to guess for a response that was lost.
         samples: Some(AnswerSamples::collect(history, model)),
         echoing: echoing_operations(history, pairs, model),
         deadline: time.and_then(|time| Instant::now().checked_add(time)),
@@ -63,7 +69,8 @@ pub(crate) fn split_keys(
     collect_keys(history, pairs, model.spec(), &new_reader, &current)
 }
 
-/// Creates the decoder of one key for a live check, which knows only the beginning of the history.
+/// Creates the decoder of one key for a live check. That check runs while the history is recorded,
+/// so it knows only the beginning.
 pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
     ModelDecoder::boxed(Arc::new(CheckContext {
         model,
@@ -76,6 +83,8 @@ pub(crate) fn live_decoder(model: &'static ModelSpec) -> Box<dyn OpDecoder> {
 /// Finds the operations whose completions all repeat their argument. In Jepsen's histories and in
 /// those of built-in workloads, such a completion only acknowledges a write.
 fn echoing_operations(history: &History, pairs: &[Pair], model: &ModelSpec) -> BTreeSet<usize> {
+    // A user-defined workload records every response exactly as it was given, so a copy of the
+    // argument is a real response.
     if history.header.workload.starts_with(OWN_WORKLOAD) {
         return BTreeSet::new();
     }
@@ -122,6 +131,7 @@ fn last_final_reads(history: &History, pairs: &[Pair]) -> BTreeSet<u32> {
 /// Sorts the operations on one key into classes, which have the same call and response.
 struct ModelDecoder {
     context: Arc<CheckContext>,
+    /// The call and the response of each class. These are not keys of the history.
     keys: Vec<ClassKey>,
     classes: Vec<CallClass>,
     numbers: FxHashMap<ClassKey, u32>,
@@ -142,8 +152,9 @@ impl ModelDecoder {
             return class;
         }
 
-        // In a prefix, the call may still be open, so it needs a class for that too. That class
-        // keeps the real response, in case the model asks for it.
+        // In a shortened history, the call may still be open, so it needs a class for that too:
+        // `unknown`. That class keeps the real response, in case the model asks for it. A call that
+        // never completes is its own such class.
         let mut unknown = self.classes.len() as u32;
         if key.completes {
             unknown = self.intern(ClassKey {

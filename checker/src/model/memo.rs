@@ -1,8 +1,10 @@
-//! Remembers the steps that a model has taken, and checks its replies.
+//! Remembers the steps that a model has taken, and checks its replies. The model is a user's
+//! specification, often a program in another language. The module `steps` makes all its requests
+//! through this cache.
 //!
 //! Asking a model takes a thousand times as long as a step of a built-in specification. All keys
-//! begin in the same state, and a live check repeats the same steps many times, so all searches
-//! share one cache.
+//! begin in the same state, and a check of a history that is still being recorded repeats the same
+//! steps many times. So all searches for an order share one cache.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -36,6 +38,7 @@ pub(super) struct ModelCall {
 pub(super) struct Step {
     pub(super) state: Arc<ModelState>,
     pub(super) call: Arc<ModelCall>,
+    /// The parts of the server's response that the model has asked for so far.
     pub(super) parts: Vec<AnswerPart>,
 }
 
@@ -43,6 +46,8 @@ pub(super) struct Step {
 #[derive(PartialEq, Eq)]
 pub(super) enum Reply {
     Outcomes(Vec<Outcome>),
+    /// The model needs the part of the server's response at this path, such as an id that the
+    /// server chose.
     Ask(Vec<Value>),
     Error(ModelError),
 }
@@ -119,7 +124,8 @@ impl StepMemo {
 
 impl ModelSpec {
     /// Returns the reply to a step. If `must_confirm` is true, the model must have given that reply
-    /// twice.
+    /// twice. Callers require that when they repeat a refuted search, so that no violation rests on
+    /// a model that is not deterministic.
     pub(super) fn reply(&self, step: &Step, must_confirm: bool) -> Result<Arc<Reply>, ModelFailed> {
         if self.memo.has_failed.load(Relaxed) {
             return Err(ModelFailed);

@@ -48,8 +48,9 @@ const POSSIBLE_MAX: usize = 2_000;
 /// The data that the keys of one check share.
 pub(super) struct CheckContext {
     pub(super) model: &'static ModelSpec,
-    /// Sample responses for guessing. `None` in a live check, which cannot guess, because the
-    /// values may not have been seen yet.
+    /// Sample responses, which show what to guess if the model asks for a response that was lost.
+    /// `None` in a live check, which runs while the history is recorded. Such a check cannot guess,
+    /// because the values may not have been seen yet.
     pub(super) samples: Option<AnswerSamples>,
     /// The operations whose responses only repeat the argument.
     pub(super) echoing: BTreeSet<usize>,
@@ -86,9 +87,13 @@ impl From<ModelFailed> for Doubt {
 /// The steps of a model on one key. Each is computed when a search first takes it.
 pub(super) struct KeySteps {
     context: Arc<CheckContext>,
+    /// The distinct pairs of a call and its response, called *classes*. A search refers to them by
+    /// index.
     classes: Vec<ClassKey>,
     /// The values in the key's history, collected at the first guess. Most keys never need them.
     values: OnceLock<KeyValues>,
+    /// The effort for guesses and for checks of the model: quick at first, and thorough after a
+    /// refutation.
     scrutiny: Mutex<Scrutiny>,
     table: Mutex<StateTable>,
     /// The size of the table, which a search reads on every move without the lock.
@@ -233,6 +238,8 @@ impl DynSteps for KeySteps {
         states.iter().map(single).collect()
     }
 
+    /// Switches to thorough guesses, which include every value in the first `classes` classes.
+    /// Returns true if that is a change, so that the refuted search must start again.
     fn look_closer(&self, classes: usize) -> bool {
         let mut scrutiny = self.scrutiny.lock();
         if scrutiny.covers(classes) {

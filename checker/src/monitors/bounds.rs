@@ -26,9 +26,10 @@ use crate::linearizability::limiter::Limiter;
 /// An operation on a counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Operation {
-    /// The delta, which may have been added if the outcome is unknown.
+    /// The delta, which may have been added if the outcome is unknown. Such an operation can take
+    /// effect at any later time, so it counts as running until the end.
     pub adds: i128,
-    /// The value after the operation, if it was returned.
+    /// The value that the counter has after the operation, if it was returned.
     pub leaves: Option<i128>,
 }
 
@@ -53,6 +54,7 @@ pub(crate) fn refute_within(
     }
 
     let ends = endpoints(intervals);
+    // `below` has the lower bounds, and `above` the upper bounds with all signs reversed.
     let mut below = LowerBounds::new(intervals, initial, 1);
     let mut above = LowerBounds::new(intervals, initial, -1);
     for end in ends {
@@ -79,8 +81,9 @@ struct LowerBounds<'a> {
     open: i128,
     /// The number of completed operations that returned a value, plus one for the initial value.
     ended: usize,
-    /// The bound that each of those operations currently sets, before later decrements are
-    /// subtracted.
+    /// For each of those operations, its value plus the increments that certainly followed it. The
+    /// entry is stored with an offset: adding `begun` gives the lower bound that the operation sets
+    /// now.
     least: MaxTree,
     /// The state of the sweep at the invocation of each operation.
     began: Vec<AtInvocation>,
@@ -92,7 +95,8 @@ struct AtInvocation {
     bound: (i128, u32),
     /// The number of completed operations that returned a value.
     ended: usize,
-    /// The decrements that could still come after the operation, relative to all that had begun.
+    /// The offset that cancels the decrements that cannot follow the operation: its own, and those
+    /// that had completed. Adding it to a later `begun` leaves only the decrements that may follow.
     lowers: i128,
 }
 
@@ -116,6 +120,8 @@ impl<'a> LowerBounds<'a> {
     fn invoke(&mut self, number: u32) {
         let decrement = self.signed_delta(number).min(0);
         self.begun += decrement;
+        // `begun - open` is the sum of the completed decrements and this operation's own. `lowers`
+        // is its opposite.
         self.began[number as usize] = AtInvocation {
             bound: self.least.highest(),
             ended: self.ended,
@@ -144,6 +150,8 @@ impl<'a> LowerBounds<'a> {
         };
         let leaves = self.sign * leaves;
         let (bound, by) = began.bound;
+        // `bound + begun` is the lower bound, and `- decrement` takes this operation's own share
+        // out of it. `leaves - delta` is the value that the operation found.
         if bound + self.begun - decrement > leaves - delta {
             return Err([by, number]
                 .into_iter()
@@ -151,7 +159,8 @@ impl<'a> LowerBounds<'a> {
                 .collect());
         }
 
-        // The returned value sets a new bound for later operations.
+        // The returned value sets a new bound for later operations. A comparison adds `begun` to
+        // it, so `lowers` cancels the decrements that the value already includes.
         self.least.set(self.ended, (leaves + began.lowers, number));
         self.ended += 1;
         Ok(())

@@ -1,4 +1,5 @@
-//! Compares the monitors with a brute-force search on random histories.
+//! Compares the monitors with a brute-force search on random histories. A *monitor* is an algorithm
+//! that decides linearizability for one kind of object, without trying all orders.
 //!
 //! The search follows the definition: all completed operations take effect, and some of those with
 //! an unknown outcome. An order of them must respect the order of completions and invocations.
@@ -25,6 +26,9 @@ pub(super) struct MonitorCase<O: SimObject> {
 
 /// Defines the tests of a monitor: against brute force, and on long histories. In those, one
 /// operation in `$unknown_one_in` has an unknown outcome.
+///
+/// Each test divides its work by `part`. `swept!` with `1 in n` defines a quick test with `part` =
+/// n, and an ignored slow one with `part` = 1.
 macro_rules! tried {
     ($($case:ident),+; $unknown_one_in:expr) => {
         fn it_agrees_with_brute_force(part: usize) {
@@ -129,6 +133,8 @@ fn small_history<O: SimObject>(random: &mut Random, length: usize) -> Intervals<
     let places = (1..=length as u32).map(|number| {
         let operation = object.draw(random, number);
         object.step(&operation, true);
+        // Effects are 4 apart, so that intervals overlap more or less with the width. The 40 is the
+        // largest width, and keeps invocations from going below 0.
         let place = 4 * number + 40;
         Interval {
             operation,

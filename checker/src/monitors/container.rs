@@ -121,8 +121,8 @@ pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<
 /// 2. Every value that stayed inside may leave once the first such take has begun, as if there were
 ///    enough takes. If there is no order, the history is invalid. An order counts if enough takes
 ///    are early enough.
-/// 3. Blamed values leave one by one. An order proves the history valid, but a failure proves
-///    nothing.
+/// 3. Values leave one by one, each time one whose put is among the operations that the last
+///    failure blamed. An order proves the history valid, but a failure proves nothing.
 pub(super) fn decide(
     intervals: &[Interval<ItemOp>],
     order: &OrderFn<'_>,
@@ -153,7 +153,9 @@ fn release_one_by_one(
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     for _ in 0..STEPS_MAX / intervals.len() {
-        // The value must leave while a blamed operation is still running.
+        // A value that stayed inside is in the way of the blamed takes and peeks, so it must leave
+        // before the last of them ends. A put is never blocked by another value, so puts set no
+        // deadline.
         let until = blame
             .iter()
             .filter(|&&operation| !is_put(intervals, operation))
@@ -257,9 +259,10 @@ impl Contents {
     /// Returns the earliest possible moment of each operation that found the container empty,
     /// sorted.
     ///
-    /// These moments do not depend on the order of the other operations. Given any order, the
-    /// values that can lie before the moment can all come first, and the others after it. Both
-    /// parts keep their order, and no value is inside in between.
+    /// These moments do not depend on the order of the other operations. Take any valid order, and
+    /// a moment at which no value must be inside. Each value can either be put and taken before
+    /// that moment, or put after it. Move the operations on the first sort of value to the front.
+    /// Both groups keep their order, and the container is empty between them.
     pub(super) fn empty_moments(&self) -> Result<Vec<TimedOp>, Blame> {
         if self.empties.is_empty() {
             return Ok(Vec::new());

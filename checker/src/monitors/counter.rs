@@ -11,8 +11,9 @@
 //! 3..4   read -> 0
 //! ```
 //!
-//! Different deltas would lead to sums of subsets, and with both signs, counting late would not
-//! keep the counter low. Both cases need a search.
+//! The log's monitor lets each add take effect as late as possible. That works because a later add
+//! can only keep the counter closer to its initial value. With deltas of both signs, that is not
+//! so, and different deltas would lead to sums of subsets. Both cases need a search.
 
 use super::{Decision, Failure, Interval, log, to_decision};
 use crate::linearizability::limiter::Limiter;
@@ -52,6 +53,7 @@ pub(crate) fn decide_within(
     for (number, interval) in (0..).zip(intervals) {
         on_log.push(interval.with(match interval.operation {
             Operation::Add(_) => log::Operation::Append(0),
+            // The log's monitor ignores a read with an unknown outcome, so any list will do.
             Operation::Read(_) if interval.completed.is_none() => log::Operation::Read(&[][..]),
             Operation::Read(value) => {
                 let seen = adds_seen(value, initial, step).and_then(|count| entries.get(..count));

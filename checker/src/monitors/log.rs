@@ -1,4 +1,6 @@
-//! Monitors append-only lists that are read as a whole.
+//! Monitors append-only lists that are read as a whole. A *monitor* is an algorithm that decides
+//! linearizability for one kind of object, without trying all orders. The checker of
+//! linearizability tries it before a search.
 //!
 //! The longest read determines how the list begins. Every other read must be a prefix of it. An
 //! append that returned its position determines the entry there. The monitor must still decide
@@ -66,6 +68,7 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
         interval.completed.map(|_| (operation, list))
     });
     let longest = completed.clone().max_by_key(|(_, list)| list.len());
+    // `by` is the read that returned the longest list, or `NONE` if no read completed.
     let (by, list) = longest.unwrap_or((NONE, &[]));
 
     let bytes = OP_BYTES * intervals.len() + ENTRY_BYTES * list.len();
@@ -74,6 +77,7 @@ pub(crate) fn decide_within<L: AsRef<[u32]>>(
     }
 
     for (read, seen) in completed {
+        // The memory was reserved above, so report none here.
         check_limit(limiter, 0).ok()?;
         if !list.starts_with(seen) {
             return Some(Decision::refuted(vec![read, by]));
@@ -97,6 +101,7 @@ pub(super) fn find_order<L: AsRef<[u32]>>(
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
     let mut sweep = LogSweep::new(intervals, list)?;
+    // `end` is either end of an interval: an invocation or a completion.
     for end in endpoints(intervals) {
         check_limit(limiter, 0)?;
         let interval = &intervals[end.operation as usize];
@@ -105,6 +110,7 @@ pub(super) fn find_order<L: AsRef<[u32]>>(
             Operation::AppendAt { index, .. } if is_known && end.completes => {
                 sweep.extend_to(index + 1, end.operation)
             }
+            // The append's entry is known already, so it need not wait among the running appends.
             Operation::AppendAt { .. } if is_known => continue,
             Operation::Append(value) | Operation::AppendAt { value, .. } => {
                 sweep.append(end, *value)
@@ -186,6 +192,7 @@ struct LogSweep<'a, L> {
     made: usize,
     /// True if an append came after all known entries.
     is_past: bool,
+    /// For each value, its running appends and its remaining entries.
     same: FxHashMap<u32, EqualAppends>,
     /// All running appends, if there are entries with unknown values.
     open: Option<OpenAppends>,
@@ -324,7 +331,8 @@ impl<'a, L: AsRef<[u32]>> LogSweep<'a, L> {
         }
     }
 
-    /// Returns the first unused append of this value, or of any value.
+    /// Returns the first unused append of this value, or of any value. The result only completes
+    /// the blame, for which appends without a position are enough.
     fn first_unused(&self, value: Option<u32>) -> u32 {
         let appends = (0..).zip(self.intervals).filter(|&(append, interval)| {
             let can_make_it = match interval.operation {

@@ -86,8 +86,9 @@ pub(crate) fn decide_ops(
     decide_distinct(intervals, &rank, limiter)
 }
 
-/// Decides a history in which every inserted value has its own number. `rank` orders them by priority,
-/// and may be the same for several.
+/// Decides a history in which every inserted value has its own number. `rank` orders them by
+/// priority, and may be the same for several. `roles` has the operations, each as a put, a take or
+/// a peek.
 fn decide_distinct(
     roles: &[Interval<ItemOp>],
     rank: &dyn Fn(u32) -> u32,
@@ -110,6 +111,7 @@ fn find_order(
 
     let mut times = time_completed_ops(contents, &by_rank, rank, limiter)?;
     let empty_polls = contents.empty_moments()?;
+    // A value *may stay* if no completed poll took it, so that only a poll of unknown outcome can.
     if held.iter().any(Lifespan::may_stay) {
         time_pending_polls(held, &by_rank, &empty_polls, &mut times);
     }
@@ -212,6 +214,8 @@ fn time_pending_polls(
         }
 
         for peek in peeks {
+            // The peek was given its latest possible moment before the time of this poll was known.
+            // It must not come after the poll.
             peek.time = peek.time.min(*poll);
             blockable.insert(peek.time);
         }

@@ -20,6 +20,9 @@
 //! Peeks go beyond the paper. All peeks of a value and its dequeue happen while it is in front. If
 //! one of them ends before another one begins, the value is in front all the time between, and no
 //! other value can be.
+//!
+//! A value *may stay* if no completed dequeue took it, so that only a dequeue of unknown outcome
+//! can.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -105,8 +108,8 @@ struct TimeSpan {
     until: Time,
 }
 
-/// The time in which a value is in front. Positions are doubled here, which leaves a gap between a
-/// span that ends at a position and one that begins there.
+/// The time in which a value is in front. Times are doubled here, so that a span can begin just
+/// after an event or end just before it: 2t + 1 lies between the events at t and at t + 1.
 struct FrontTime {
     time: TimeSpan,
     /// True if the value is in front for all of this time, and false if only at some moment of it.
@@ -125,6 +128,8 @@ struct TightSpan {
 impl FrontTime {
     fn new(held: &Lifespan) -> Self {
         // The span is tight if one operation that saw the value ended before another one began.
+        // `seen` is the earliest completion of such an operation, and `take_from` is the latest
+        // invocation on the value.
         let is_tight = held.seen < held.take_from;
         let (from, until) = if is_tight {
             (2 * held.seen + 1, 2 * held.take_from - 1)
@@ -156,7 +161,7 @@ impl FrontTime {
     }
 }
 
-/// Returns the tight span that strictly contains `step`, if there is one.
+/// Returns the tight span that strictly contains `step`, a doubled time, if there is one.
 fn span_around(tight: &[TightSpan], step: Time) -> Option<&TightSpan> {
     let begun = tight.partition_point(|span| span.time.from < step);
     tight[..begun].last().filter(|span| step < span.time.until)
@@ -225,6 +230,7 @@ impl OrderBuilder<'_> {
         };
 
         let mut enqueues = Timeline::new(since, values.len());
+        // `reads` has the operations at the front: peeks and dequeues.
         let mut reads = Timeline::new(since, values.len());
         for (place, value) in values.into_iter().enumerate() {
             let held = &contents.values[value];
@@ -369,8 +375,8 @@ impl ReadyValues {
         }
     }
 
-    /// Takes a ready value. Values that may stay come last, and among them those that block the
-    /// most others come first.
+    /// Takes a ready value. Values that may stay come last. Among them, the one whose enqueue ended
+    /// first is taken, because every value that was enqueued after that end must wait for it.
     fn pop(&mut self) -> Option<usize> {
         self.certain
             .pop()

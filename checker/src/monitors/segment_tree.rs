@@ -93,6 +93,9 @@ impl MinTree {
 
 /// A segment tree of counts that begin at zero and change by ranges. A position is *free* if its
 /// count is not above zero.
+///
+/// The monitors count the values that rule out each position, such as a moment for a poll or a cut
+/// in the history, and look for a free one. They *close* a position that no longer exists.
 pub(super) struct CountTree {
     /// The smallest count below each node, without the amounts that were added to its ancestors.
     least: Vec<i64>,
@@ -204,7 +207,7 @@ pub(super) struct MaxTree {
 
 #[derive(Clone, Copy)]
 struct MaxNode {
-    /// The amount by which this node raises all numbers before it.
+    /// The amount by which the leaves below this node raise all numbers to the left of the node.
     raises: i128,
     /// The highest number below this node, with its owner.
     highest: (i128, u32),
@@ -214,6 +217,7 @@ const LOWEST: i128 = i128::MIN / 4;
 
 impl MaxTree {
     pub(super) fn new(count: usize) -> Self {
+        // One more leaf, so that `raise_before(count, …)` can raise the last number too.
         let width = (count + 1).next_power_of_two();
         let none = MaxNode {
             raises: 0,
@@ -235,7 +239,8 @@ impl MaxTree {
         self.renew_above(node);
     }
 
-    /// Raises all numbers before this position. Later calls of [`MaxTree::set`] are not affected.
+    /// Raises all numbers before this position. A number that is set later is not raised, as long
+    /// as it is at this position or after it.
     pub(super) fn raise_before(&mut self, place: usize, by: i128) {
         let node = self.width + place;
         self.nodes[node].raises += by;

@@ -423,6 +423,7 @@ impl SimObject for SimLog {
     }
 
     fn corrupt(&mut self) -> bool {
+        // The log is reversed even if it is too short for that to be certain to show.
         self.0.reverse();
         self.0.len() > 50
     }
@@ -461,6 +462,7 @@ impl SimObject for IndexedLog {
     }
 
     fn draw(&self, random: &mut Random, fresh: u32) -> Self::Operation {
+        // The number of entries in the `SimLog` inside the `RepetitiveLog`.
         let index = self.0.0.0.len();
         match self.0.draw(random, fresh) {
             log::Operation::Append(value) if random.one_in(2) => {

@@ -68,6 +68,8 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
     let moments = contents.empty_moments()?;
     let mut stack = StackValues::new(contents);
     let mut tasks = Vec::new();
+    // `moments` has a time for each pop or peek that found the stack empty. The history is cut at
+    // these times first.
     stack.push_parts(0, contents.values.len(), &moments, &mut tasks);
     let mut order = Vec::new();
 
@@ -194,7 +196,8 @@ impl<'a> StackValues<'a> {
     }
 
     /// Cuts `from..to` at each of the `reads`, at whose moments none of these values is inside. The
-    /// first task ends up on top.
+    /// reads either found the stack empty, or peeked at the value below this range. The first task
+    /// ends up on top.
     fn push_parts(
         &self,
         from: usize,
@@ -255,7 +258,9 @@ impl<'a> StackValues<'a> {
             self.unready.set(value, self.unready.get(value) - 1);
         }
 
-        // The bottom value's pop must end after all other pops have begun.
+        // The bottom value's pop must end after all other pops have begun. The tree can only find
+        // numbers up to a bound, so it holds the ends subtracted from `NEVER`: a late end is a
+        // small number.
         let last_take = NEVER - self.held[last].take_from;
         while let Some(value) = self.take_until.find(from, to, last_take) {
             self.take_until.set(value, Time::MAX);

@@ -54,7 +54,8 @@ pub(super) struct KeyLog<'a> {
     /// The first poll of each message.
     polled: FxHashMap<&'a Value, &'a Operation>,
     gaps: Vec<OffsetGap<'a>>,
-    /// The highest offset that was polled by clients that do not name offsets.
+    /// The highest offset that was reached by polls without a starting offset, which continue from
+    /// their client's position.
     reached: Option<OffsetSeen<'a>>,
 }
 

@@ -1,4 +1,7 @@
-//! Parses keys, offsets and messages from the arguments and responses of operations on logs.
+//! Parses keys, offsets and messages from the arguments and responses of operations on logs like
+//! Kafka's. `replay` uses this for the checker in `offset_log`.
+//!
+//! In Jepsen's form, one operation is a list of *micro-operations*, each a send or a poll.
 //!
 //! Each error is a string that describes the expected input.
 
@@ -82,6 +85,9 @@ pub(super) fn micro_answers(answer: &Value, count: usize) -> Result<&[Value], St
 }
 
 /// Returns the offset in the response of a plain `send`, if it has one.
+///
+/// A response that repeats the message is a mere acknowledgement. If the message is a number, the
+/// two cannot be told apart here, so the number is returned and the caller decides.
 pub(super) fn sent_offset(message: &Value, answer: Option<&Value>) -> Result<Option<i64>, String> {
     match answer {
         Some(Value::Int(offset)) => Ok(Some(*offset)),
@@ -127,6 +133,8 @@ pub(super) fn batches<'a>(
             }
         }
         Value::List(entries) => batches.push(Batch::new(own_key(), from, entries)),
+        // A poll from a given offset that found nothing is evidence of a loss, so it needs a batch.
+        // The offsets of a map are handled below.
         Value::Null if matches!(from, Value::Int(_)) => {
             batches.push(Batch::new(own_key(), from, &[]));
         }

@@ -1,4 +1,5 @@
-//! Replays the operations of a history, to follow each client and fill in each log.
+//! Replays the sends and polls of a history of logs like Kafka's, to follow each client and fill in
+//! each log. The checker in `offset_log` then looks for lost or moved messages in the result.
 
 use std::collections::BTreeMap;
 use std::slice;
@@ -11,7 +12,8 @@ use super::parse::{self, Batch, LogKey, micro_op};
 use super::{POLL, SEND};
 use crate::verdict::{Breach, Witness};
 
-/// The meaning of a number that a `send` returns, if the number is also its message.
+/// The meaning of a response to `send` that equals the message, as in `send 3` that returns 3. The
+/// checker first assumes `Offsets`, and tries the other meaning if the polls contradict that.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum SendAnswers {
     #[default]
@@ -89,6 +91,7 @@ impl<'a> Replay<'a> {
         };
 
         match (&*op.f, &op.argument) {
+            // A diagnostic of Jepsen's workload, which neither sends nor polls.
             ("debug-topic-partitions", _) => {}
             ("assign", _) => self.reset_client(op.process, ConsumerMode::Assigned),
             ("subscribe", _) => self.reset_client(op.process, ConsumerMode::Subscribed),
@@ -133,6 +136,8 @@ impl<'a> Replay<'a> {
                 Some(answers) => Some(micro_op(&answers[index]).ok_or("the same, completed")?),
                 None => None,
             };
+            // `micro_op` accepts only `["send", key, message]` and polls, which normally have fewer
+            // parts.
             if let Some([_, key, message]) = micro_op(request) {
                 let offset = answer.and_then(|answer| parse::micro_sent_offset(message, answer));
                 self.add_send(LogKey::new(Some(key)), message, offset, op);
@@ -143,7 +148,8 @@ impl<'a> Replay<'a> {
             }
         }
 
-        // A rebalance may move the client before its next operation.
+        // A rebalance may move the client before its next operation. Only an assigned client is
+        // safe from that; one in an unknown mode may be subscribed.
         if let Some(client) = self.clients.get_mut(&op.process)
             && client.mode != ConsumerMode::Assigned
         {
@@ -227,7 +233,7 @@ impl<'a> Replay<'a> {
 
         if let Some(position) = position {
             // An empty final poll suggests a loss, unless a later poll at the same node finds
-            // messages.
+            // messages. Only a poll that names its offset shows where it found nothing.
             if is_final && !entries.is_empty() {
                 log.excuse_empty_polls(position, op);
             } else if is_final && from.is_some() {

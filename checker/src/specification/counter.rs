@@ -89,6 +89,9 @@ impl Specification for Counter {
         }
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(&self, call: &CounterCall, returned: Option<&CounterReturn>) -> Effect<i128> {
         match (call.delta(), returned) {
             (0, Some(CounterReturn::Value(seen))) => Effect::Observe(Some(*seen)),
@@ -140,6 +143,8 @@ impl Recorded for Counter {
     fn returned(&self, call: &CounterCall, value: &Value) -> Parsed<CounterReturn> {
         let seen = || integer(value, "the value, a whole number").map(i128::from);
         Ok(Some(match *call {
+            // Null is no count. It is only accepted if the history declares, with `nil`, that null
+            // means unknown.
             CounterCall::Read if *value == Value::Null => {
                 return Err(
                     "a whole number, found null, of which nothing says (`nil`) that it is not known"
@@ -160,6 +165,7 @@ impl Recorded for Counter {
         }))
     }
 
+    /// Replaces `returned` if the history declares that a read of null means an unknown value.
     fn returned_or_unknown(&self, call: &CounterCall, value: &Value) -> Parsed<CounterReturn> {
         match (call, value) {
             (CounterCall::Read, Value::Null) => Ok(None),

@@ -19,6 +19,8 @@
 //!
 //! Each response may have the `revision` of the store after it. `refused` is `compacted` or
 //! `future`. An operation with `may-make` changes the store only if that list has the new revision.
+//! The importer of these histories adds the list, with the revisions that the operation can have
+//! made.
 
 mod calls;
 

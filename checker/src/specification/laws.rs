@@ -82,6 +82,7 @@ impl<S: Recorded> SampleCall<S> {
 
 /// Tests all laws for a specification whose calls have the same effect whatever their response.
 pub(super) fn check<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>]) {
+    // Depth 0: a call must leave the same state with and without its response.
     check_laws::<S>(initials, samples, 0);
 }
 
@@ -111,6 +112,7 @@ fn check_laws<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>], depth:
             unknown_outcomes(&specification, &calls, state, depth);
             refusals_change_nothing(&specification, &calls, state);
             assert_parts_commute(&specification, &calls, state);
+            // This round trip is tested for the first initial value only.
             if place == 0 {
                 let again = S::holding(&specification.show(state)).expect("what it shows");
                 assert_eq!(again.initial(), *state, "what is shown can be held");
@@ -119,7 +121,8 @@ fn check_laws<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>], depth:
         all.extend(states);
     }
     let all: Vec<_> = all.into_iter().collect();
-    // An effect must hold in all states, whatever the initial value.
+    // An effect is the hint that summarises a call for the search. It must hold in all states,
+    // whatever the initial value.
     for initial in initials {
         let specification = with_initial::<S>(initial).expect("it can be held");
         let calls = calls(&specification, samples);
@@ -243,7 +246,8 @@ fn refusals_change_nothing<S: Recorded>(
     }
 }
 
-/// Asserts that calls on different parts commute.
+/// Asserts that calls on different parts commute. A *part* is an independent piece of an object,
+/// such as one element of a set.
 fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>], state: &S::State) {
     for one in calls {
         for other in calls {
@@ -263,6 +267,7 @@ fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>],
                     let one_way = both((&one.call, first), (&other.call, second));
                     let other_way = both((&other.call, second), (&one.call, first));
                     assert_eq!(one_way, other_way, "{:?}, {:?}", one.call, other.call);
+                    // The pair must be possible exactly if each call is possible by itself.
                     let alone = |call, returned| specification.step(state, call, returned);
                     let apart =
                         alone(&one.call, first).is_some() && alone(&other.call, second).is_some();
@@ -331,6 +336,8 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
                     Effect::Observe(None) => after.clone().map(|_| state.clone()),
                     Effect::Replace(to) => Some(to.clone()),
                     Effect::Change { from, to } if from == state => Some(to.clone()),
+                    // A conditional write in another state is impossible if it reported success.
+                    // Without a response, it just changes nothing.
                     Effect::Change { .. } => returned.is_none().then(|| state.clone()),
                     Effect::Total => {
                         assert!(after.is_some(), "{what} in {state:?}");
@@ -447,6 +454,7 @@ pub(super) fn is_valid<S: Recorded>(initial: &str, text: &str) -> bool {
 
 /// Checks the errors for calls `f argument` and responses `f argument -> answer`.
 pub(super) fn assert_errors<S: Recorded>(refused: &[&str], expected: &str) {
+    // A semaphore has no default initial value, so give it two permits.
     let specification = S::holding(&Value::Null)
         .or_else(|_| with_initial("2"))
         .expect("it can hold null, or 2");

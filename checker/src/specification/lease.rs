@@ -26,10 +26,13 @@
 //! # Calls of unknown outcome
 //!
 //! As in [`super::fenced_lock`], an acquire is assumed to have received the smallest possible term.
-//! If it failed, leaving it out has the same effect. A `renew` or a `guarded` is assumed to have
-//! changed nothing, because a failure would end the lease and allow less. In all cases, other
-//! processes can see everything that is possible after any response, and the process itself does
-//! nothing more.
+//! If it was really refused, it changed nothing, and the search covers that by leaving it out. A
+//! `renew` or a `guarded` is assumed to have changed nothing, because a failure would end the lease
+//! and allow less.
+//!
+//! These assumptions rule out no valid history. The smallest term allows every later acquire that a
+//! larger term would. Only the call's own process could use the real term, and a process makes no
+//! call after an unknown outcome.
 
 use tribunal_histories::{Value, objects};
 
@@ -115,6 +118,9 @@ impl Specification for Lease {
         }
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(&self, call: &LeaseCall, returned: Option<&LeaseReturn>) -> Effect<Term> {
         use LeaseCall::{Acquire, Release, Renew};
         use LeaseReturn::{Done, Refused};

@@ -78,6 +78,9 @@ impl Specification for Log {
         heap_size::values(state)
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(&self, call: &LogCall, returned: Option<&LogReturn>) -> Effect<Vec<Value>> {
         use LogCall::{Append, Read};
         use LogReturn::{All, At, Done};
@@ -125,6 +128,8 @@ impl Recorded for Log {
         }))
     }
 
+    /// Replaces `returned` if the history declares that null means an unknown response. Here, null
+    /// already means that nothing was found, so it would be ambiguous and is refused.
     fn returned_or_unknown(&self, call: &LogCall, value: &Value) -> Parsed<LogReturn> {
         if matches!(call, LogCall::Read) {
             non_null(value)?;

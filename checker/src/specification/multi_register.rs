@@ -128,6 +128,8 @@ impl MultiRegister {
                 Some(holding(key, found.first()?.as_ref()?))
             }
             (TxnStep::Read(_), None) if call.0.iter().any(TxnStep::is_write) => None,
+            // The transaction only reads, and its results are unknown. The general rules in
+            // `effect` cover that.
             (TxnStep::Read(_), None) => return None,
         };
         let before = from.as_ref().unwrap_or(&self.initial);
@@ -232,6 +234,9 @@ impl Specification for MultiRegister {
         heap_size::tree::<(Value, Value)>(state.len()) + beside.map(heap_size::value).sum::<usize>()
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(&self, call: &Transaction, returned: Option<&ReadResults>) -> Effect<Registers> {
         if self.is_single
             && let Some(effect) = self.single_effect(call, returned)
@@ -242,6 +247,8 @@ impl Specification for MultiRegister {
         match returned {
             _ if !call.changes(returned) => Effect::Observe(None),
             None => Effect::Total,
+            // The transaction reads only its own writes. Its response is then right in all states
+            // or in none, so testing one state is enough.
             Some(_) if !call.reads_state() && possible_somewhere() => Effect::Total,
             Some(_) => Effect::Other,
         }

@@ -23,8 +23,8 @@ pub(super) fn element(value: &Value) -> Result<Value, String> {
     }
 }
 
-/// Refuses null, for a response in which null always means that nothing was found, and never an
-/// unknown value.
+/// Refuses null. This is for a history that declares that null means an unknown value, and a call
+/// for which null already means that nothing was found. The two meanings could not be told apart.
 pub(super) fn non_null(value: &Value) -> Result<(), String> {
     match value {
         Value::Null => Err(

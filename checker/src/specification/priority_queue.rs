@@ -114,6 +114,9 @@ impl Specification for PriorityQueue {
         heap_size::values(state)
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(
         &self,
         call: &PriorityQueueCall,
@@ -161,6 +164,8 @@ impl Recorded for PriorityQueue {
         Ok(Some(PriorityQueueReturn::Found(found)))
     }
 
+    /// Replaces `returned` if the history declares that null means an unknown response. Here, null
+    /// already means that nothing was found, so it would be ambiguous and is refused.
     fn returned_or_unknown(
         &self,
         call: &PriorityQueueCall,

@@ -98,6 +98,9 @@ impl Specification for ReadersWriterLock {
         }
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(
         &self,
         call: &ReadersWriterCall,

@@ -53,8 +53,9 @@ pub trait Recorded: Specification {
         self.clone()
     }
 
-    /// Like [`Self::returned`], but null means that the response is unknown. Also returns an error
-    /// for a response in which null always means that nothing was found.
+    /// Like [`Self::returned`], for a history that declares that null means an unknown response. If
+    /// null already means that the call found nothing, as for a dequeue, it would be ambiguous, and
+    /// is an error.
     fn returned_or_unknown(
         &self,
         call: &Self::Call,

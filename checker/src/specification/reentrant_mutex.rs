@@ -56,6 +56,9 @@ impl Specification for ReentrantMutex {
         }
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(&self, _: &MutexCall, returned: Option<&MutexReturn>) -> Effect<Self::State> {
         match returned {
             None => Effect::Total,

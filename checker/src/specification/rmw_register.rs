@@ -75,6 +75,7 @@ impl Specification for RmwRegister {
         returned: Option<&RegisterReturn<Value>>,
     ) -> Option<Value> {
         use RegisterReturn::{Done, Mismatch, Value as Told};
+        // `Told` is short for `RegisterReturn::Value`: a response with a value.
         match (call, returned) {
             (RmwCall::Register(call), _) => self.register.step(state, call, returned),
             (_, Some(Mismatch)) => None,
@@ -94,6 +95,9 @@ impl Specification for RmwRegister {
         heap_size::value(state)
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(&self, call: &RmwCall, returned: Option<&RegisterReturn<Value>>) -> Effect<Value> {
         use RegisterReturn::{Done, Mismatch, Value as Told};
         let change = |from: &Value, to: &Value| {
@@ -178,6 +182,7 @@ impl Recorded for RmwRegister {
         }
     }
 
+    /// Replaces `returned` if the history declares that a read of null means an unknown value.
     fn returned_or_unknown(&self, call: &RmwCall, value: &Value) -> Parsed<RegisterReturn<Value>> {
         match (call, value) {
             (RmwCall::Register(RegisterCall::Read), Value::Null) => Ok(None),

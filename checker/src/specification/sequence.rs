@@ -45,6 +45,7 @@ pub enum SequenceOp {
 pub struct Sequence<W> {
     /// The initial elements, from front to back.
     initial: VecDeque<Value>,
+    /// Copies of the constants of `W`, which remain when `of_any_kind` erases that type.
     words: &'static [(&'static str, SequenceOp, End)],
     functions: &'static [&'static str],
     kind: PhantomData<W>,
@@ -153,6 +154,9 @@ impl<W: SequenceKind> Specification for Sequence<W> {
         heap_size::values(state)
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(
         &self,
         call: &SequenceCall,
@@ -202,6 +206,8 @@ impl<W: SequenceKind> Recorded for Sequence<W> {
         Ok(Some(SequenceReturn::Found(found)))
     }
 
+    /// Replaces `returned` if the history declares that null means an unknown response. Here, null
+    /// already means that nothing was found, so it would be ambiguous and is refused.
     fn returned_or_unknown(&self, call: &SequenceCall, value: &Value) -> Parsed<SequenceReturn> {
         if matches!(call, SequenceCall::Take(_) | SequenceCall::Look(_)) {
             non_null(value)?;

@@ -8,8 +8,11 @@
 //! | `cas` | `[null, [old, new]]`: writes `new` if the value is `old` | `[version, [old, new]]`, or as above |
 //!
 //! Each successful write and cas raises the version by 1. At first it is 0 with the value null, or
-//! the header's `[version, value]`. A value that is a list of null and something else is written as
-//! `[null, value]`.
+//! the header's `[version, value]`. A write or a cas that does not report its new version returns
+//! null, true, or its argument.
+//!
+//! The argument `[null, x]` of a write means the value `x`. So to write the list `[null, 5]`
+//! itself, pass `[null, [null, 5]]`.
 //!
 //! The forms with null are those of the workload `register` in Jepsen's test of etcd. Versions,
 //! with 0 for a missing key, are part of etcd's API. Its revisions are different: they count the
@@ -137,6 +140,9 @@ impl Specification for VersionedRegister {
         heap_size::value(&state.value)
     }
 
+    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
+    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
+    /// name.
     fn effect(
         &self,
         call: &VersionedCall,
@@ -151,6 +157,8 @@ impl Specification for VersionedRegister {
             (Read, _) | (CasVersion { .. } | CasValue { .. }, Some(Mismatch)) => {
                 Effect::Observe(None)
             }
+            // A call of unknown outcome is always possible, because a cas that does not match just
+            // changes nothing.
             (_, None) | (Write(_), Some(Done)) => Effect::Total,
             // The new version and the old value identify the state before the cas exactly.
             (CasValue { from, to }, Some(At(version @ 1..))) => Effect::change(
@@ -224,6 +232,7 @@ impl Recorded for VersionedRegister {
         is_cas.then_some(VersionedReturn::Mismatch)
     }
 
+    /// Replaces `returned` if the history declares that a read of null means an unknown value.
     fn returned_or_unknown(&self, call: &VersionedCall, value: &Value) -> Parsed<VersionedReturn> {
         // The response may be `[version, value]` or a bare value.
         let seen = match value {
@@ -245,7 +254,8 @@ impl Recorded for VersionedRegister {
 impl VersionedRegister {
     /// Parses the response of a read.
     fn parse_read(&self, value: &Value) -> Result<VersionedReturn, String> {
-        // Null means that the register was never written.
+        // Null means that the register was not written during the history, so it still has its
+        // initial state.
         if *value == Value::Null {
             let VersionedValue { version, value } = self.initial.clone();
             let version = Some(version);

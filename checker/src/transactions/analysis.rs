@@ -89,13 +89,15 @@ impl<'a> Analysis<'a> {
     pub fn levels(&self, known: &[(Level, bool)], limits: &Limits) -> Levels {
         let budget = Budget::new(limits);
         let mut levels = Levels::from_known(known);
-        // The cycles of the strongest order serve all levels.
+        // The cycles of the strongest order serve all levels. If the reads contradict each other
+        // (`is_broken`), there is no graph to build.
         if !self.versions.is_broken {
             self.cyclic_part(ExtraOrder::Time);
         }
 
         // Check the plain level of each guarantee first: a violation of it also settles its strong
-        // variants.
+        // variants. `Level::ALL` has three variants of each guarantee in a row, so every third
+        // entry visits each guarantee once, from the last to the first.
         let guarantees = Level::ALL.into_iter().rev().step_by(3);
         for Level { guarantee, .. } in guarantees {
             for keeps_to in [ExtraOrder::Nothing, ExtraOrder::Time, ExtraOrder::Sessions] {
@@ -159,7 +161,9 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Returns the part of the graph in which to check the rules of visibility.
+    /// Returns the part of the graph in which to check the *rules of visibility*, which say that a
+    /// transaction that has seen one write must also see certain others. If all keys are lists, a
+    /// violation always closes a cycle, so the cycles are enough.
     fn scope_of_visibility(&self, keeps_to: ExtraOrder) -> Scope<'_> {
         let all = self.versions.all;
         let are_lists = (0..all.keys.len() as u32).all(|key| all.is_list(key));
@@ -204,7 +208,8 @@ impl<'a> Analysis<'a> {
                 Verdict::Valid
             }
             (None, LevelResult::Open(Some(limit))) => Verdict::Unknown(limit),
-            // No search was requested, and no anomaly is visible.
+            // No search was requested, and no anomaly is visible. That counts as valid, and
+            // `unordered_keys` tells the caller what was left unchecked.
             (None, LevelResult::Open(None)) if budget.is_none() => Verdict::Valid,
             (None, LevelResult::Open(None)) => Verdict::unknown(if self.versions.is_broken {
                 "reads contradict each other, so the order of the writes is unknown"
@@ -237,7 +242,8 @@ impl<'a> Analysis<'a> {
         // The full graph is built only if its cheap outline may have a forbidden cycle.
         let mut is_open = false;
         if self.may_have_cycle(level) {
-            // For these guarantees the outline is exact, and the caller needs no witness.
+            // For these guarantees, the kinds of the edges in the outline already decide whether a
+            // cycle is forbidden. The caller needs no witness, so skip the full graph.
             if !explains && cycles::is_decided_by_kinds(level.guarantee) {
                 return LevelResult::Broken(Evidence::without_order(Vec::new()));
             }
@@ -254,7 +260,8 @@ impl<'a> Analysis<'a> {
 
         // Some levels have rules that the graph does not express.
         match level.guarantee {
-            // Without a forbidden cycle, any topological order satisfies these levels.
+            // Without a forbidden cycle, any topological order satisfies these levels. That
+            // requires each read to identify its write, which a repeated value prevents.
             ReadUncommitted | ReadCommitted if !versions.is_ambiguous() => {
                 return LevelResult::Holds;
             }
@@ -286,6 +293,9 @@ impl<'a> Analysis<'a> {
         let (guessed, decided) = match level.guarantee {
             Prefix | SnapshotIsolation | RepeatableRead | Serializable => (level, level),
             UpdateSerializable => (level, at(Serializable)),
+            // The solver cannot search for these levels. Parallel snapshot isolation implies them,
+            // and is the easier test for a guess. Snapshot isolation implies that in turn, and has
+            // a search.
             _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
         };
         if self.has_no_forbidden_finding(guessed) && self.holds_in_time_order(guessed) {

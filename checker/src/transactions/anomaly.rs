@@ -173,6 +173,8 @@ impl AnomalyList {
 
     /// Returns the simplest anomaly that `guarantee` forbids.
     pub(super) fn forbidden_at(&self, guarantee: Guarantee) -> Option<&Evidence> {
+        // A cycle or a missing order names no guarantee, because it is only reported for a level
+        // that forbids it.
         let forbids = |it: Anomaly| it.forbidden_by().is_none_or(|by| guarantee.implies(by));
         self.0.iter().find(|it| forbids(it.anomaly))
     }

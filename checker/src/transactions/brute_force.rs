@@ -1,5 +1,6 @@
-//! Decides any level for a few transactions, directly from its definition. If the order of two
-//! versions is unknown, both orders are tried.
+//! Decides any isolation level for a few transactions, directly from its definition. `analysis`
+//! uses this for the levels that the solver cannot search for. If the order of two versions is
+//! unknown, both orders are tried.
 //!
 //! For example, T1 and T2 both write x and y, and T3 reads the x of T1 and the y of T2. T3 sees
 //! both, so under read atomic T2 wrote x first, and T1 wrote y first. That is a cycle.
@@ -80,6 +81,8 @@ fn extra_order(all: &Transactions, names: &[u32], keeps_to: ExtraOrder) -> Relat
 
 /// A read of a key.
 struct SmallRead {
+    /// The position of the read among all *micro-operations*: the reads and writes of all
+    /// transactions.
     place: u32,
     txn: usize,
     key: usize,
@@ -92,6 +95,7 @@ struct SmallRead {
 #[derive(Clone)]
 struct VersionOrder {
     later: Vec<Relation>,
+    /// By read: `None` until a writer is chosen, and `Some(None)` for the initial value.
     seen: Vec<Option<Option<usize>>>,
 }
 
@@ -162,6 +166,8 @@ impl SmallHistory {
 
     fn add_reads(&mut self, versions: &VersionIndex<'_>, key: u32) {
         let reads = versions.reads[versions.reads_of(key)].iter();
+        // A read is *sound* if its version is known, and is one that it could have returned. The
+        // others are anomalies by themselves, or are ambiguous and added below.
         for read in reads.filter(|read| read.is_sound) {
             let writer = match read.version {
                 INITIAL => None,
@@ -174,6 +180,7 @@ impl SmallHistory {
         for read in versions.ambiguous(key) {
             let writer = |&write: &u32| self.number(versions.writes[write as usize].txn);
             let mut writers: Vec<_> = read.writes.iter().map(writer).collect();
+            // The read may also have returned the initial value.
             if read.may_be_first {
                 writers.push(None);
             }

@@ -12,6 +12,15 @@
 //! The searches have a limit. When they reach it, the shortest cycle so far is the witness, and a
 //! cycle with several read-write edges may be reported though there is one with a single one. The
 //! cycle itself is always real.
+//!
+//! The kinds of edges are bits, defined in `graph`. Two need a word here. `ON` leaves a *junction*,
+//! a vertex that only bundles edges, and continues the edge before it. `UW` is a write-write edge
+//! that assumes that a transaction which read a version and wrote the key wrote the very next
+//! version.
+//!
+//! A *walk* here is a path along edges, which may repeat vertices. A `WalkRule` is a small
+//! automaton that says which edge may come next. The mask `back` has the kinds of edges that may
+//! lead back to the start of a cycle.
 
 use std::collections::VecDeque;
 
@@ -27,7 +36,8 @@ use super::nonadjacent;
 /// The number of edges that the search for the shortest cycle of a kind may visit.
 const EDGES_MAX: u64 = 50_000_000;
 
-/// A read-write edge of a transaction that only reads. Only update serializability marks these.
+/// A read-write edge of a transaction that only reads. Only update serializability marks these. It
+/// takes the one bit that the other kinds leave free.
 pub(super) const RO: EdgeMask = 128;
 /// The read-write edges of any transaction, read-only or not.
 const ANY_RW: EdgeMask = RW | RO;
@@ -51,8 +61,8 @@ pub(super) const fn extra_edges(keeps_to: ExtraOrder) -> EdgeMask {
 }
 
 /// Returns the kinds of dependency edges, other than read-write, that count under a guarantee. `UW`
-/// edges count only if it forbids lost updates: a lost update may have come later than the next
-/// version.
+/// edges count only if it forbids lost updates. Otherwise, another transaction may have written
+/// between the read and the write, so the assumption behind `UW` may be wrong.
 fn dependencies(guarantee: Guarantee) -> EdgeMask {
     match guarantee {
         ReadUncommitted => WW,
@@ -66,7 +76,8 @@ fn dependencies(guarantee: Guarantee) -> EdgeMask {
 fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     let back = dependencies(guarantee) | extra;
     match guarantee {
-        // No two read-write edges in a row (Cerone & Gotsman 2018, theorem 10).
+        // No two read-write edges in a row (Cerone & Gotsman 2018, theorem 10). The rule has two
+        // states, and is in state 1 directly after a read-write edge.
         SnapshotIsolation | ParallelSnapshotIsolation => {
             WalkRule::new(2, |state, kind| match kind {
                 RW => (state == 0).then_some(1),
@@ -75,7 +86,7 @@ fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
             })
         }
         // In addition, each read-write edge must follow a write-read, session or real-time edge
-        // (Cerone et al. 2017, fig. 4).
+        // (Cerone et al. 2017, fig. 4). State 1 means that the last edge was of such a kind.
         Prefix => WalkRule::new(2, |state, kind| match kind {
             RW => (state == 1).then_some(0),
             ON => Some(state),
@@ -87,7 +98,8 @@ fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     }
 }
 
-/// Returns true if [`may_exist`] is exact for the guarantee.
+/// Returns true if [`may_exist`] is exact for the guarantee. The other two guarantees forbid a
+/// cycle by its number of read-write edges, which their rules do not count.
 pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
     !matches!(guarantee, ParallelSnapshotIsolation | UpdateSerializable)
 }

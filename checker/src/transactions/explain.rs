@@ -2,6 +2,9 @@
 //!
 //! A *step* leads from one transaction to the next. It may take several edges, because the graph
 //! also has junctions: vertices that only join edges.
+//!
+//! An edge leads `from` one vertex `to` another. Its `front` and `back` are the reads or writes,
+//! the *micro-operations*, that cause it at those two ends.
 
 use tribunal_histories::Value;
 use tribunal_histories::transactions::Transactions;
@@ -67,6 +70,7 @@ impl Evidence {
 
 /// Splits a path into steps, each from one transaction to the next.
 fn between_transactions(graph: &TxnGraph, edges: &[Edge]) -> Vec<CycleStep> {
+    // True if the edge ends at a junction, so that the next edge belongs to the same step.
     let is_over = |edge: &Edge, _: &Edge| !graph.is_transaction(edge.to);
     let ends = |edges: &[Edge]| Some([*edges.first()?, *edges.last()?]);
     edges.chunk_by(is_over).filter_map(ends).collect()
@@ -77,6 +81,8 @@ fn between_transactions(graph: &TxnGraph, edges: &[Edge]) -> Vec<CycleStep> {
 fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> {
     let key = |place: u32| all.micros[place as usize].key;
     let is_any = |kind: EdgeMask, of: EdgeMask| kind & of != 0;
+    // `UW` is a kind of write-write edge, and `RO` is a read-write edge of a transaction that only
+    // reads.
     let continues = |one: &CycleStep, other: &CycleStep| {
         is_any(one[0].kind, WW | UW | RW | RO)
             && is_any(other[0].kind, WW | UW)
@@ -103,6 +109,9 @@ fn merge_steps(all: &Transactions, mut steps: Vec<CycleStep>) -> Vec<CycleStep> 
 
 /// Returns the link for a step, and a sentence that says why it exists. `from` and `to` are the
 /// numbers in the names T1, T2 and so on.
+///
+/// `front` and `back` are the step's first and last edge, so `front.front` and `back.back` are the
+/// micro-operations at its two ends.
 fn explain(
     all: &Transactions,
     [front, back]: &CycleStep,
@@ -163,6 +172,7 @@ fn describe_dependency(
     }
 
     // The remaining kinds are read-write edges. For a register, also say which value was read.
+    // `shown` gives the read as `["r", key, value]`.
     let read = match all.shown(places[0]) {
         Value::List(mut micro) if !is_list => {
             format!(

@@ -5,8 +5,8 @@
 //! 10,000.
 //!
 //! For real time, a junction follows each run of completions, and leads to the next junction. For a
-//! key, one lies between the readers and the writer of the last version that was read, and the
-//! writers of later ones.
+//! key, take the last version that any transaction read. Its writer and its readers lead to a
+//! junction, which leads to the writers of all later versions.
 
 use std::ops::Range;
 
@@ -25,7 +25,9 @@ pub(super) const WR: EdgeMask = 2;
 pub(super) const RW: EdgeMask = 4;
 /// Real time: one transaction completed before the other began.
 pub(super) const RT: EdgeMask = 8;
-/// Onward: an edge that leaves a junction. It continues the edge before it.
+/// Onward: an edge that leaves a junction of a key. It continues the edge before it, which may be
+/// write-write or read-write. Only real-time edges enter a junction of real time, so those that
+/// leave it are simply `RT`.
 pub(super) const ON: EdgeMask = 16;
 /// Session order: the second transaction is its client's next after the first.
 pub(super) const SO: EdgeMask = 32;
@@ -42,9 +44,10 @@ pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) kind: EdgeMask,
-    /// The micro-operation of `from` that causes the edge.
+    /// The micro-operation (a read or a write) of `from` that causes the edge, at the edge's front
+    /// end.
     pub(super) front: u32,
-    /// The micro-operation of `to` that causes the edge.
+    /// The micro-operation of `to` that causes the edge, at the edge's back end.
     pub(super) back: u32,
 }
 
@@ -146,6 +149,9 @@ impl BareGraph {
 /// Sorts the vertices topologically along the edges of the kinds `along`, and otherwise as in
 /// `txns`. Junctions come as early as they can. Cycles are left out, with all vertices that follow
 /// them. The first graph must have all vertices.
+///
+/// The edges of all `graphs` count, so a caller can add inferred edges without copying the known
+/// ones.
 pub(super) fn stable_order(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
     let leads = |vertex: u32| {
         let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
@@ -190,8 +196,10 @@ pub(super) fn positions(order: &[u32], vertices: usize) -> Vec<u32> {
     positions
 }
 
-/// A small automaton that says which edges may follow which on a walk. A walk is in one of a few
-/// states, and each kind of edge either changes the state or is not allowed.
+/// A small automaton that says which edges may follow which on a path, called a *walk*. Isolation
+/// levels use it to describe the cycles that they forbid, such as those without two read-write
+/// edges in a row. A walk is in one of at most two states, and each kind of edge either leads to a
+/// state or is not allowed.
 pub(super) struct WalkRule {
     pub(super) states: u32,
     /// The next state, by the current state and by the number of the edge's kind.
@@ -436,6 +444,7 @@ impl EdgeSink {
 pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mut EdgeSink) {
     let took_effect = |number: &u32| took_effect[*number as usize];
     let numbers = (0..all.txns.len() as u32).filter(took_effect);
+    // Only a transaction that certainly committed has a known end.
     let ends = |number: u32| Some((super::commit_event(&all.txns[number as usize])?, number));
     let mut ends: Vec<(u64, u32)> = numbers.clone().filter_map(ends).collect();
     ends.sort_unstable();

@@ -22,11 +22,16 @@ pub(super) fn find(versions: &VersionIndex<'_>) -> Option<Evidence> {
     });
     let (read, mine, next) = overtaken.next()?;
 
+    // `place` identifies the write among all reads and writes of the history. `position`, above, is
+    // its element's index in the list.
     let theirs = (next.txn, next.place);
     let missed = Edge::new(RW, (read.txn, read.place), theirs);
     let overtaken = Edge::new(WW, theirs, (mine.txn, mine.place));
+    // G-cursor has no name of its own in reports. Its cycle has one read-write edge, so it is a
+    // G-single.
     let (kind, realtime) = (CycleKind::GSingle, false);
     let anomaly = Anomaly::Cycle { kind, realtime };
+    // A step of a cycle is given by its first and its last edge. Here, each step is a single edge.
     let steps = [[missed; 2], [overtaken; 2]];
     Some(explain::of_steps(all, anomaly, &steps))
 }

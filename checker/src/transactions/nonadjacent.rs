@@ -5,7 +5,8 @@
 //!
 //! A forbidden cycle is a cycle in a *product graph*, which has two copies of every vertex.
 //! Read-write edges enter the second copy, and no read-write edge leaves it. All other edges enter
-//! the first.
+//! the first. A `WalkRule` defines the copies: it is an automaton whose state says which edges may
+//! come next.
 
 use super::cycles::shortest;
 use super::graph::{Edge, EdgeMask, RW, SccMap, TxnGraph, WalkRule};
@@ -44,6 +45,8 @@ fn product_graph(graph: &TxnGraph, whole: &SccMap, walk: &WalkRule) -> (TxnGraph
             }
         }
     }
+    // The transactions are the first vertices, and junctions, which only bundle edges, follow.
+    // Their copies keep that order.
     let transactions = walk.states * graph.transactions;
     let twice = TxnGraph::new(transactions, walk.states * graph.vertices(), edges);
     (twice, places)

@@ -37,6 +37,7 @@ use implied::ImpliedEdges;
 use incremental_toposort::TopoOrder;
 use solver::{Literal, SatResult, SatSolver, not};
 
+/// All kinds of edges. `ON` only continues another edge, and `UW` is a kind of write-write edge.
 const ALL: EdgeMask = WW | WR | RW | RT | ON | SO | UW;
 
 /// The maximum number of offending writes for which one read or write adds clauses in one round.
@@ -58,6 +59,7 @@ pub(super) enum OrderResult {
 /// Searches for an order of the transactions. Their graph must have no cycle that the level
 /// forbids.
 pub(super) fn find(versions: &VersionIndex<'_>, level: Level, budget: &Budget<'_>) -> OrderResult {
+    // `keeps_to` says whether the order must also follow sessions or real time.
     let in_real_time = level.keeps_to == ExtraOrder::Time;
     let mut share = budget.share();
     let mut may_run = |bytes: usize| share.resize(bytes);
@@ -86,6 +88,8 @@ fn find_with_extra_order(
     may_run: &mut MayRun<'_>,
 ) -> Option<Vec<u32>> {
     for (keeps_to, kind) in [(ExtraOrder::Time, RT), (ExtraOrder::Sessions, SO)] {
+        // The level already requires this order and all weaker ones, so the full search covers
+        // them.
         if keeps_to <= level.keeps_to {
             break;
         }
@@ -175,6 +179,7 @@ impl Polygraph {
         let writer = |number: u32| versions.writes[number as usize].txn;
         let reads = versions.reads[versions.reads_of(key)].iter();
         let mut last = None;
+        // A read is *sound* if its version is known, and is one that it could have returned.
         for read in reads.filter(|read| read.is_sound) {
             // A repeated read adds no constraint.
             if last.replace((read.txn, read.version)) == Some((read.txn, read.version)) {
@@ -203,6 +208,7 @@ impl Polygraph {
 
     fn add_writes(&mut self, versions: &VersionIndex<'_>, key: u32) {
         for write in &versions.writes[versions.writes_of(key)] {
+            // Other transactions may see only a transaction's last write to a key.
             if write.is_final && versions.took_effect[write.txn as usize] {
                 self.writes.push(PolyWrite {
                     txn: write.txn,
@@ -425,6 +431,7 @@ impl<'a> PolySearch<'a> {
         let seen = &self.poly.reads[read as usize];
         let count = seen.writers.len() + usize::from(seen.may_be_first);
         let choices: Vec<Literal> = (0..count).map(|_| self.solver.new_choice()).collect();
+        // The vertices to blame if these clauses take part in a refutation.
         let about = seen.vertices();
         // A chosen writer must precede the reader, and at least one choice must hold.
         for (&choice, &writer) in choices.iter().zip(&seen.writers) {

@@ -33,7 +33,7 @@ pub(super) const INITIAL: u32 = u32::MAX;
 /// of the whole history.
 pub(super) type TxnOp = (u32, u32);
 
-/// The last write of each value to a key.
+/// The last write of each value to a key. An `Atom` is a value in compact form.
 type ByValue = FxHashMap<Atom, u32>;
 
 /// The versions of every key.
@@ -61,8 +61,9 @@ pub(super) struct KeyWrite {
     pub(super) place: u32,
     /// The number of earlier writes of its transaction to the same key.
     ordinal: u32,
-    /// For a list, the element's position in the longest read. For a register, the previous write
-    /// of the same value. `UNREAD` if there is none.
+    /// For a list, the element's position in the longest read, or `UNREAD` if no read has it. A
+    /// register has no such positions, so the field links to the previous write of the same value
+    /// instead, and `UNREAD` then means that there is none.
     pub(super) position: u32,
     /// True if this is its transaction's last write to the key.
     pub(super) is_final: bool,
@@ -202,7 +203,8 @@ impl<'a> VersionIndex<'a> {
         }
     }
 
-    /// The value that a micro-operation writes to a register, or saw there.
+    /// The value that a micro-operation writes to a register, or saw there. Nil stands for the
+    /// initial value, in a write as well as in a read.
     fn value(&self, place: u32) -> Atom {
         match self.all.does(place) {
             MicroEffect::Writes(value) | MicroEffect::Reads(ReadResult::Value(value))
@@ -338,6 +340,7 @@ impl<'a> VersionIndex<'a> {
         let range = self.writes_of(key);
         let writes = &self.writes[range.clone()];
         let end = writes.partition_point(|it| it.txn <= txn);
+        // An index into this key's writes, not a place of a micro-operation.
         let place = end.checked_sub(1)?;
         (writes[place].txn == txn).then_some((range.start + place) as u32)
     }

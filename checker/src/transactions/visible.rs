@@ -15,8 +15,13 @@
 //! transitive. Vector clocks over the sessions track it, for a few sessions at a time so that
 //! memory stays small.
 //!
-//! If all keys are lists, a read that misses a visible write closes a cycle of the dependency graph.
-//! So once its cycles are known, the transactions that lie on none are left out.
+//! If all keys are lists, a read that misses a visible write closes a cycle of the dependency
+//! graph. So once its cycles are known, the transactions that lie on none are left out.
+//!
+//! An *outline* (`BareGraph`) is the dependency graph with only the targets and kinds of its edges.
+//! A *junction* is a vertex that is no transaction, and only bundles edges. A level's `keeps_to`
+//! says whether the order must also follow sessions or real time. Those orders add the *extra*
+//! edges. `NOWHERE` marks a missing transaction or micro-operation.
 
 mod by_txn;
 mod total_order;
@@ -43,7 +48,8 @@ const STEPS_MAX: usize = 50_000_000;
 /// The number of guesses after which all implied edges are kept, so that the guessing ends.
 const GUESSES_MAX: usize = 16;
 
-/// A write's number, after a sort key from `in_session`. A search by session needs only that key.
+/// A write, as a pair of its sort key from `in_session` and its index among all writes. A search by
+/// session needs only the sort key.
 type SessionWrite = (u64, u32);
 
 /// Packs a session and a transaction's number, counted from 1, into a key that sorts by session
@@ -89,6 +95,8 @@ pub(super) fn find(
         check.order = order;
         check.trusts_order = guess < GUESSES_MAX;
 
+        // `known` counts the pairs that were inferred so far. `is_known` is false if the check gave
+        // up.
         let known = check.follows.len();
         let is_known = check.check_all(outline, extra);
         match check.missed {
@@ -173,6 +181,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         if is_transitive {
             self.check_sessions(outline, extra | WR);
         } else if self.level.keeps_to == ExtraOrder::Time {
+            // Read atomic is not transitive through reads, so follow only the edges of sessions and
+            // real time.
             self.check_sessions(outline, extra);
         } else {
             self.check_own_sessions();
@@ -226,7 +236,9 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let writes = self.writes.of(writer);
         let reads = self.reads_of(txn);
         // Loop over the shorter list: the writer's writes or the reader's reads (Moldrup &
-        // Pavlogiannis 2025).
+        // Pavlogiannis 2025). The loop over reads needs a binary search for each, so it must be
+        // four times shorter. `read_of` holds only one read for each key, so repeated reads need
+        // that loop too.
         if self.reads_again || writes.len() > 4 * reads.len() {
             for at in reads {
                 let read = self.read(at);
@@ -241,6 +253,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
 
         for at in writes {
             let (key, write) = self.writes.items[at];
+            // Here, `place` is an index into `self.reads`.
             let (reader, place) = self.read_of[key as usize];
             if reader == txn && counts(&self.read(place as usize)) {
                 self.must_see(self.read(place as usize), write);
@@ -360,6 +373,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             for place in 0..vertices as usize {
                 let vertex = self.order.vertices[place];
                 let is_in_scope = self.in_scope.get(vertex as usize) == Some(&true);
+                // A junction or a transaction out of scope has nothing to check. Without edges, it
+                // has no clock to pass on either.
                 if !is_in_scope && outline.edges_from(vertex).is_empty() {
                     continue;
                 }
@@ -372,6 +387,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
                     if self.missed.is_some() {
                         return;
                     }
+                    // For a session before `first`, the subtraction wraps round, so that it is out
+                    // of range too.
                     if let Some(mine) = mine.get_mut(txn.process.wrapping_sub(first) as usize) {
                         *mine = vertex + 1;
                     }
@@ -428,6 +445,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let (mut at, end) = (writes.start, writes.end);
         for (session, &last) in (first..).zip(known).filter(|(_, last)| **last > 0) {
             let newest = in_session(session, last);
+            // Skip to the end of this session's visible writes. The entry before that is its newest
+            // one, unless it belongs to an earlier session.
             at += self.by_session[at..end].partition_point(|it| it.0 <= newest);
             let last = self.by_session[writes.start..at].last();
             if let Some(&(_, write)) = last.filter(|it| it.0 >= in_session(session, 0)) {
@@ -517,6 +536,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     /// Explains the cycle that a reader closes with the visible writer that it missed.
     fn explain_missed(&self, missed: MissedWrite) -> LevelResult {
         let graph = self.graph(Some(missed));
+        // `front` and `back` are the micro-operations at the two ends of an edge.
         let is_it = |edge: &super::graph::Edge| {
             (edge.kind, edge.front, edge.back) == (RW, missed.read, missed.write)
         };

@@ -1,9 +1,13 @@
-//! Tracks the prefixes of recorded values, so that the search can ignore the results of appends
-//! that no read can see.
+//! Tracks the beginnings (*prefixes*) of the lists and strings in a history, so that the search for
+//! a linearization can ignore the results of appends that no read can see.
 //!
 //! A key that holds `[1]` may later hold `[1,2]`, which a read returns. So the state `[1]` matters.
-//! The state `[2]` does not, unless a read returns a value that begins with it. The prefixes of a
-//! list already have symbols. The prefixes of a string are numbered by their lengths.
+//! The state `[2]` does not, unless a read returns a value that begins with it.
+//!
+//! A *symbol* is the number of an interned value. It also serves as the number of the state with
+//! that value. The prefixes of a list already have symbols. The prefixes of a string have none, so
+//! each string reserves a range of state numbers, and a prefix's length is its offset in that
+//! range.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -42,14 +46,18 @@ impl Prefixes {
         }
     }
 
-    /// Raises each entry of `lasts` to those of its extensions: if a value matters up to some
-    /// event, so do its prefixes.
+    /// Updates `lasts`, which has for each state the last event at which that state matters. If a
+    /// value matters up to some event, so do its prefixes, so each entry is raised to those of the
+    /// longer values.
     pub(super) fn propagate(&self, table: &Interner, lasts: &mut Vec<u32>) {
-        // The prefixes of a list have lower numbers than the list, but those of a string need not.
+        // `lasts` reaches only to the highest symbol that matters. The prefixes of a list have
+        // lower symbols than the list, but those of a string need not, so make room for all
+        // symbols. If `lasts` is empty, there is nothing to spread.
         if matches!(self, Prefixes::Texts(_)) && !lasts.is_empty() {
             lasts.resize(lasts.len().max(table.len()), 0);
         }
         let spread = |(longer, shorter): (Symbol, Symbol)| {
+            // The index of a symbol's entry in `lasts`.
             let last = |symbol: Symbol| symbol.number() as usize;
             let longer = lasts.get(last(longer)).copied().unwrap_or_default();
             if let Some(shorter) = lasts.get_mut(last(shorter)) {
@@ -90,6 +98,8 @@ impl TextPrefixes {
         }
 
         let prefixes = number_prefixes(&texts)?;
+        // Each entry has the first state number of a string's prefixes, and the state of the whole
+        // string.
         let positions = prefixes.0.iter().map(|&(_, text)| text).zip(0..);
         Some(TextPrefixes {
             positions: positions.chain([(Symbol::NULL.number(), 0)]).collect(),
@@ -145,6 +155,7 @@ fn number_prefixes(texts: &[(&str, Symbol)]) -> Option<PrefixStates> {
     for (text, symbol) in texts {
         prefixes.push((next, symbol.number()));
         let end = StateId::try_from(next as usize + text.len());
+        // `UNNAMED` is a reserved number at the top, for the states that no call can see.
         next = end.ok().filter(|&end| end < UNNAMED)?;
     }
     Some(PrefixStates(prefixes.into()))

@@ -46,7 +46,8 @@ pub(crate) trait OpDecoder {
     ///
     /// If the object has no such operation. The error describes the expected input.
     fn classify(&mut self, raw: RawCall<'_>, answer: RawAnswer<'_>) -> Decoded<OpClass>;
-    /// Returns, for each class, the part of the object that it concerns.
+    /// Returns, for each class, the part of the object that it concerns. A *part* can be checked
+    /// independently of the rest, like one element of a set.
     fn parts(&self) -> &[Option<Value>] {
         &[]
     }

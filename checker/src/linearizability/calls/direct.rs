@@ -31,6 +31,7 @@ pub enum Order {
 pub fn check_calls<S: Specification>(spec: &S, calls: &[TimedCallOf<S>], limits: &Limits) -> Order {
     let budget = Budget::new(limits);
     let (object, numbered) = Object::of_calls(spec.clone(), calls);
+    // `None` lets the checker choose its algorithms.
     let mut judge = KeyChecker::new(&Arc::new(object), numbered, None);
     let progress = judge.decide_within(u64::MAX, &budget);
     let place = |call: u32| call as usize;
@@ -43,6 +44,7 @@ pub fn check_calls<S: Specification>(spec: &S, calls: &[TimedCallOf<S>], limits:
     match order {
         Some(order) => Order::Found(order.into_iter().map(place).collect()),
         None => Order::Unknown(Limit {
+            // The flag says that an order was found, but was wrong. `None`: no engine was forced.
             reason: unknown_reason(&budget, progress == SearchStatus::Explained, None),
             resource: budget.exhausted(),
             checked: 0,

@@ -3,7 +3,7 @@
 //! This file defines the meaning of outcomes. Operations that never took effect or reveal nothing
 //! are left out, and calls and values become numbers. Calls with the same arguments and response
 //! share a number, their *class*. Keys are independent, so they are checked separately. So are the
-//! parts of an object, if it has parts.
+//! independent *parts* of an object, such as the elements of a set.
 //!
 //! | outcome of `write 1` | call |
 //! |---|---|
@@ -94,6 +94,9 @@ impl KeyHistory {
     /// Like [`Self::all_calls`], but a stale read may go back by at most `operations` other
     /// operations. A valid order of these calls is also valid for the key. Returns `None` if the
     /// limit would change nothing.
+    ///
+    /// The scheduler tries these calls first, because a search with many unlimited stale reads
+    /// takes quadratic time.
     pub(crate) fn calls_looking_back(&self, operations: usize) -> Option<Vec<Call>> {
         let others = self.operations.iter().filter(|op| !op.is_stale);
         let invocations: Vec<u32> = others.map(|op| op.invoked).collect();
@@ -151,8 +154,9 @@ pub(crate) fn split_keys(
     collect_keys(history, pairs, spec, &new_reader, &BTreeSet::new())
 }
 
-/// Like [`split_keys`], but `new_reader` creates the reader for each key. The operations at the
-/// positions in `current` must be correct, even if others of their kind may be stale or wrong.
+/// Like [`split_keys`], but `new_reader` creates the reader for each key. `current` has the
+/// positions of the final reads, which follow once the system has settled. They must return the
+/// current state, even if other reads of their kind may be stale or wrong.
 pub(crate) fn collect_keys<'a>(
     history: &'a History,
     pairs: &[Pair],
@@ -175,6 +179,8 @@ pub(crate) fn collect_keys<'a>(
         let f = spec.canonical_name(&invocation.f);
         let raw = RawCall {
             process: match invocation.process {
+                // A session may have been split into several processes on import. A lock must still
+                // see them as one holder.
                 Process::Client(process) => history.session_of(process),
                 Process::Nemesis => u64::MAX,
             },
@@ -270,6 +276,8 @@ impl<'a> KeyReader<'a> {
         let register = || Box::new(KvDecoder::new(header, nil)) as Box<dyn OpDecoder>;
         let decoder = match spec {
             Spec::Own(own) => own.decoder(header, nil)?,
+            // `by_type!` calls `new_decoder` with the type of the specification. Registers and
+            // stores use `register()` instead.
             _ => by_type!(spec, Ok(register()), new_decoder, header, nil)?,
         };
         Ok(KeyReader::with_decoder(spec, key, decoder))

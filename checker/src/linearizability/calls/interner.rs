@@ -1,5 +1,6 @@
 //! Assigns numbers to the calls and states of any specification. Calls with the same arguments and
-//! response share a number, their *class*.
+//! response share a number, their *class*. A *monitor* is an algorithm that decides linearizability
+//! for one kind of object, without trying all orders.
 //!
 //! This file is compiled for each kind of object, so it contains only code that needs the types.
 //! [`untyped`] and [`HashIndex`] contain the rest.
@@ -67,6 +68,8 @@ struct SpecSteps<S: Specification> {
 #[derive(Clone)]
 pub(crate) struct SpecHooks<S: Specification> {
     pub(crate) show: fn(&S, &S::State) -> Value,
+    /// Returns the extra knowledge about the specification: its monitor, and its view of elements
+    /// and counts.
     pub(crate) monitored: fn(&S) -> &dyn Monitored<S>,
 }
 
@@ -126,6 +129,7 @@ impl<S: Specification> CallInterner<S> {
 
     /// Returns an object of `spec` with only these classes, and their numbers in it.
     pub(crate) fn subset(&self, spec: S, classes: &[u32]) -> (Object, Vec<u32>) {
+        // The steps hold the call and the response of each class.
         let named = &self.steps;
         named.subset(spec, classes, &|_, returned| returned.clone())
     }
@@ -273,7 +277,8 @@ impl<S: Specification> SpecSteps<S> {
         let states = unlocked(&mut self.states);
         match effect.map(|state| states.intern(&self.spec, &state)) {
             // Without a response, the call may have found another state and changed nothing, but
-            // must still be in the order.
+            // must still be in the order. `Change` would tell the engines that a completed call
+            // needs one particular state, so give no hint.
             Effect::Change { .. } if key.completes && returned.is_none() => Effect::Other,
             effect => effect,
         }
@@ -339,10 +344,14 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
             let key = &self.keys[class];
             self.monitored().usage(&key.call, key.returned.as_ref())
         };
+        // True if responses list all elements, as the reads of a set do.
         let lists_all = self.monitored().lists_all();
         index_elements(self.keys.len(), lists_all, &about, limiter)
     }
 
+    /// Returns the object with only these `elements`, and the numbers that `classes` have in it.
+    /// `keeps` takes a class and a position in its response, and says whether the element there
+    /// stays.
     fn project(
         &self,
         classes: &[u32],
@@ -362,6 +371,8 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         self.monitored().contradict(key(one), key(other))
     }
 
+    /// Returns what each class adds to the object's count, and the count that it reports. Returns
+    /// `None` unless the object is a kind of counter.
     fn count_effects(&self) -> Option<CountEffects> {
         let monitored = self.monitored();
         let counted = |it: &ClassKeyOf<S>| {

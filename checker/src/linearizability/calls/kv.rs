@@ -3,6 +3,9 @@
 //! [`super::interner`] does the same for any specification. But most histories are of registers, so
 //! this file specialises: a register's state is the symbol of its value, and an append copies
 //! nothing.
+//!
+//! A *symbol* is the number of an interned value. Calls with the same arguments and response form a
+//! *class*, and share its number.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -22,6 +25,8 @@ struct KvSteps {
     kv: Kv,
     calls: Vec<KvExchange>,
     appends: bool,
+    /// The beginnings of the lists or strings in the history. The result of an append matters only
+    /// if it is one of them. `None` without appends, or if they cannot be indexed.
     prefixes: Option<Prefixes>,
     /// The size of the symbol table before any search.
     baseline: InternerSize,
@@ -121,7 +126,8 @@ impl HeapSize for KvSteps {
 
 impl DynSteps for KvSteps {
     /// If the prefixes of values are known, every state that can lead to a response has a number.
-    /// All other states are merged into `UNNAMED`, and an append to that state leaves it there.
+    /// All other states are merged into `UNNAMED`, the one state for all values that no call
+    /// mentions. An append to that state leaves it there.
     fn step(&self, state: StateId, class: u32) -> Option<StateId> {
         let (KvCall::Append(last), Some(extended)) = (self.calls[class as usize].0, &self.prefixes)
         else {
@@ -132,7 +138,8 @@ impl DynSteps for KvSteps {
         }
         let next = extended.append(&self.kv.symbols(), state, last);
         // No response contains a symbol that was added after the baseline, so such a state counts
-        // as unnamed.
+        // as unnamed. Numbers from `PrefixStates::FIRST` on are no symbols: they stand for the
+        // prefixes of recorded strings.
         let next = next.filter(|&it| {
             it >= PrefixStates::FIRST || self.baseline.includes(Symbol::numbered(it))
         });
@@ -196,6 +203,8 @@ impl DynSteps for KvSteps {
         !self.appends
     }
 
+    /// Updates `lasts`, the last moment at which each state matters, so that a prefix matters as
+    /// long as any value that begins with it.
     fn propagate(&self, lasts: &mut Vec<u32>) -> Option<PrefixStates> {
         self.prefixes.as_ref()?.propagate(&self.kv.symbols(), lasts);
         let prefixes = self.texts().map(|texts| texts.prefixes.clone());

@@ -12,7 +12,7 @@ use crate::interner::{Interner, Symbol};
 use crate::specification::parse::{done_or_refused, expect_done, old_and_new};
 use crate::specification::{KvCall, RawCall, RegisterCall, RegisterReturn};
 
-/// Converts operations to calls on symbols.
+/// Converts operations to calls on symbols. A *symbol* is the number of an interned value.
 pub(crate) struct RegisterParser {
     symbols: Interner,
     pub(crate) initial: Symbol,
@@ -59,10 +59,12 @@ impl RegisterParser {
     /// Parses the response of a delete that reports how many keys it removed: 1, or else 0 or
     /// false.
     fn parse_removed(&self, raw: RawCall<'_>, answer: &Value) -> Option<RegisterReturn<Symbol>> {
+        // A completion that repeats the argument is a mere acknowledgement, and no count.
         if raw.f != "delete" || answer == raw.argument {
             return None;
         }
-        // 1 means that the key held something other than nil; 0 means that it held nil.
+        // A delete is a write of nil. 1 means that the key held something other than nil, which
+        // `Mismatch` expresses for a write. 0 means that it held nil.
         let returned = match answer {
             Value::Int(1) => RegisterReturn::Mismatch,
             Value::Int(0) | Value::Bool(false) => RegisterReturn::Value(Symbol::NULL),

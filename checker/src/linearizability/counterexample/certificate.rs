@@ -33,7 +33,9 @@ pub(crate) enum Recheck {
     Fails,
     /// There are too many calls or orders to try them all.
     TooLarge,
-    /// Like `TooLarge`, but a count is out of bounds, and that check considered all calls.
+    /// Like `TooLarge`, but the object is a counter, and a count that it returned is lower or
+    /// higher than the adds allow. That sum covered all calls, so the evidence still refutes the
+    /// history.
     OutOfBounds,
     /// The check reached a limit of time or memory.
     LimitMet,
@@ -42,6 +44,9 @@ pub(crate) enum Recheck {
 /// Checks that these calls have no order from any of the states `starts`. An order contains all
 /// needed calls and any optional ones, and no call comes after one that was invoked after its
 /// completion.
+///
+/// Evidence from the middle of a history may begin in any state, so `starts` has one for each that
+/// the calls can distinguish.
 pub(crate) fn recheck(
     object: &Object,
     calls: &[EvidenceCall],
@@ -126,6 +131,7 @@ impl BruteForce<'_, '_> {
             }
 
             self.left = self.left.checked_sub(1)?;
+            // Report no memory of its own: `TRIES_MAX` keeps this search small.
             if !self.limiter.allows(|| 0) {
                 return None;
             }

@@ -1,4 +1,6 @@
-//! Finds evidence for objects that count. Two responses, and the calls between them, are enough.
+//! Finds a small proof that the history of an object that counts is not linearizable. Such an
+//! object is a counter, or a register that numbers its versions. Two responses, and the calls
+//! between them, are enough.
 //!
 //! Either the two responses contradict each other, such as two values of one version. Or the second
 //! is out of bounds after the first, given the calls between them that must have changed the
@@ -25,6 +27,7 @@ use crate::specification::counter::{AddResult, Counter, CounterCall, CounterRetu
 const PAIRS_MAX: usize = 64;
 
 /// Finds evidence made of the last `blamed` call, and another call that contradicts or bounds it.
+/// The `blamed` calls are those that the checker named when it refuted the history.
 pub(crate) fn evidence_of_two(
     object: &Object,
     calls: &[Call],
@@ -224,6 +227,7 @@ impl BoundCheck<'_> {
             recheck(&object, &claimed, &[object.initial], limiter)
         });
         match rechecked {
+            // There are too many orders to try, but the computed bound still refutes the history.
             Recheck::TooLarge => Recheck::OutOfBounds,
             other => other,
         }

@@ -1,4 +1,8 @@
 //! Describes the objects, calls and states of a counterexample in words.
+//!
+//! A `Witness` is the counterexample to the linearizability of one key, or of one *part* of it,
+//! such as an element of a set. `spec.model()` is `Some` if the user supplied the specification at
+//! run time.
 
 use tribunal_histories::Value;
 
@@ -77,6 +81,8 @@ impl Witness {
     /// contains.
     fn describe_call(&self, operation: &WitnessOp) -> String {
         let WitnessOp { f, value, seen, .. } = operation;
+        // The response of a multi-register repeats the whole transaction, with the results of its
+        // reads.
         let is_implied =
             self.part.as_ref() == Some(value) || self.spec == Spec::MultiRegister && seen.is_some();
         match value {
@@ -102,6 +108,7 @@ impl Witness {
         }
         match (seen, value) {
             (seen, Value::List(pair)) if f == "cas" && pair.len() == 2 => {
+                // A cas keeps its response in `seen` only if that is `false`.
                 let refused = seen.as_ref().map_or("", |_| " -> false");
                 format!("{f} {}>{}{refused}", brief(&pair[0]), brief(&pair[1]))
             }
@@ -112,8 +119,9 @@ impl Witness {
         }
     }
 
-    /// Returns the label for a picture that lists its operations below it. The calls of a model are
-    /// too long to fit twelve in a row, so they get only their names.
+    /// Returns the label for a picture that lists its operations below it. The picture shows up to
+    /// twelve steps in a row. The calls of a model are too long for that, so they get only their
+    /// names.
     pub(crate) fn short_label(&self, operation: &WitnessOp) -> String {
         match self.spec.model() {
             Some(_) => operation.f.clone(),
@@ -204,6 +212,7 @@ fn lock_adjective(spec: Spec, state: &Value, names: ClientNames<'_>) -> Option<S
             times => format!("held {times} times by {}", holder_label(&pair[0], names)),
         },
         (Spec::FencedLock | Spec::Lease, Value::List(pair)) if pair.len() == 2 => {
+            // The state has the fencing token or the term, and then the holder.
             format!("{} under {}", by(&pair[1]), pair[0])
         }
         (Spec::FencedLock | Spec::Lease, last) => format!("free after {last}"),
@@ -250,7 +259,8 @@ impl Spec {
 
         let looks = is_lookup(f, answer);
         if self.is_register() {
-            // A delete may report how many keys it removed, and a cas may report a mismatch.
+            // A delete may report how many keys it removed, and a cas may report a mismatch. A
+            // response that repeats the argument is a mere acknowledgement.
             let is_count = matches!(answer, Value::Int(0 | 1) | Value::Bool(false));
             let counts_keys = f == "delete" && is_count && answer != argument;
             return looks || counts_keys || f == "cas" && *answer == Value::Bool(false);
@@ -259,7 +269,9 @@ impl Spec {
         // Nil, true and a copy of the argument are mere acknowledgements, except for some calls.
         let takes = ["dequeue", "pop", "peek", "poll"];
         let takes = takes.iter().any(|word| f.starts_with(word));
+        // In a set, `true` says that an add or a remove changed something.
         let changes = matches!(self, Spec::Set | Spec::Multiset);
+        // A read-modify-write, such as an increment, returns the value that it found or left.
         let is_changed_at_once = self == Spec::RmwRegister && !matches!(f, "write" | "cas");
         match answer {
             Value::Null | Value::Bool(true) if self == Spec::Counter => f == "read",

@@ -12,6 +12,11 @@
 //!
 //! For example, a queue gets 1, 2 and 3 in a row, and then dequeues return 1, 3 and 2. The four
 //! calls on the elements 2 and 3 have no order, so the calls on 1 are not part of the evidence.
+//!
+//! Calls with the same arguments and response form a *class*, and share its number. A *move* is one
+//! decision of a search, such as to put a call next in the order. Moves also measure its work. A
+//! move visits one *configuration*, which is a partial order with its state, so the two are the
+//! same unit of work.
 
 use std::sync::Arc;
 
@@ -93,6 +98,8 @@ impl<'a> ElementSearch<'a> {
             // Include the calls that found no element only if the others are not enough.
             for with_empty in [false, true] {
                 part.with_empty = with_empty;
+                // If reads list all elements, as in a set or a log, an empty read is just another
+                // list. The first attempt has included it already.
                 if with_empty && self.index.lists_all {
                     continue;
                 }
@@ -120,6 +127,7 @@ impl<'a> ElementSearch<'a> {
     pub(crate) fn bisect(&mut self, key: &KeyHistory, part: &ElementSet, ends: &[u32]) -> usize {
         self.left = CONFIGURATIONS_MAX;
         let ends = &ends[..ends.len().saturating_sub(1)];
+        // `calls` returns the calls of the prefix, and then the numbers of their operations.
         ends.partition_point(|&end| self.is_refuted(&key.calls(end).0, part) != Some(true))
     }
 
@@ -136,6 +144,7 @@ impl<'a> ElementSearch<'a> {
         }
 
         let mut subset = self.project(calls, &part)?;
+        // `None` lets the checker choose its algorithms.
         let mut judge = KeyChecker::new(&subset.object, subset.calls.clone(), None);
         if self.decide(&mut judge) == SearchStatus::Refuted {
             subset.blame = judge.into_blame();
@@ -147,6 +156,9 @@ impl<'a> ElementSearch<'a> {
         &self.index.uses[call.class as usize]
     }
 
+    /// Returns the single element that a call adds, removes or sees. There is none if the call
+    /// lists all elements (`Listed`), may have removed any (`Any`), found none (`None`), or sees
+    /// only the container as a whole (`Whole`).
     fn element(&self, call: &Call) -> Option<u32> {
         match self.usage(call) {
             Usage::Element(element) => Some(*element),
@@ -223,6 +235,8 @@ impl<'a> ElementSearch<'a> {
             Usage::Listed(listed) => &listed[..],
             _ => &[],
         };
+        // Says whether the element at this position in the response of this class stays in the
+        // response.
         let keeps = |class, place| part.elements.contains(&listed(class)[place]);
         let (object, classes) = self.object.steps.project(&classes, &elements, &keeps)?;
 

@@ -1,12 +1,15 @@
 //! Finds as few operations as possible that have no order.
 //!
-//! Each of the three steps only allows more orders. So if none is left, the history has none.
+//! The search for this *evidence* has three steps. Each step keeps every order that the whole
+//! history allows, and may add more. So if the result has no order, the history has none. A call is
+//! *needed* if an order must contain it, and otherwise *optional*.
 //!
 //! 1. A window. Everything before some moment is forgotten: the object may have any state then, and
-//!    open calls may take effect later or not. The search for this moment begins at the end of the
-//!    history, in steps that double. If the needed calls begin later than the window, the search
-//!    continues between them and the end. If calls do not reveal the state, the window is the whole
-//!    history. If a window has already refuted the history, the search begins with that window.
+//!    open calls may take effect later or not. The first window tried is the very end of the
+//!    history, and its length doubles until it has no order. Step 2 may then find that the first
+//!    needed call begins later than the window. If so, later windows are tried too. If calls do not
+//!    reveal the state, the window is the whole history. If a window has already refuted the
+//!    history, this step begins with that window.
 //! 2. The fewest operations. One call after another, at first in halves, is allowed not to take
 //!    effect (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
 //!    Nothing is ever forbidden again, so one pass at each size is enough. The calls without which
@@ -16,8 +19,13 @@
 //! For example, a long history ends with `write 2`, a failed cas from 5, and `read -> 1` in a row.
 //! These three are a window: they have no order, whatever came before. The cas is not needed.
 //!
-//! For containers, [`super::elements`] selects the relevant calls. If the evidence against an
-//! object that counts is large, two responses are enough ([`super::counters`]).
+//! For containers, such as queues, [`super::elements`] selects the relevant calls. If the evidence
+//! against a counter or a versioned register is large, two responses are enough
+//! ([`super::counters`]).
+//!
+//! A *moment* is a position in the list of all invocations and completions of the calls. A
+//! *configuration* is a partial order with its state. Each *move* of a search visits one, so both
+//! measure its work.
 
 use std::sync::Arc;
 
@@ -61,6 +69,8 @@ pub(crate) struct KeyEvidence {
     pub(crate) start: StartState,
     /// True if every later window certainly has an order, and each needed call is necessary.
     pub(crate) smallest: bool,
+    /// The result of the independent check. Empty evidence has `LimitMet`, because it is the result
+    /// when a limit is reached first.
     pub(crate) rechecked: Recheck,
 }
 
@@ -148,6 +158,8 @@ fn evidence_of_all(
     }
 
     // A pair of responses may be smaller, or may hold where this evidence could not be checked.
+    // `OutOfBounds` counts as a proof: a returned count is lower or higher than the adds allow,
+    // though not all orders were tried.
     let refutes = |it: &KeyEvidence| matches!(it.rechecked, Recheck::Holds | Recheck::OutOfBounds);
     let is_better = |other: &KeyEvidence| {
         let is_smaller = other.needed.len() < found.needed.len();
@@ -195,6 +207,7 @@ impl<'a> EvidenceShrinker<'a> {
         self.needed = needed;
         self.drop_calls(self.needed.clone());
         self.narrow_window(self.timeline.moments.len() as u32);
+        // `true`: the needed calls are known to have no order.
         self.evidence(true)
     }
 
@@ -221,6 +234,8 @@ impl<'a> EvidenceShrinker<'a> {
             Some(false) | None => self.last_that_refute(),
         };
         self.needed = few.unwrap_or_else(|| self.begun_from(0));
+        // The history is known to be refuted, so only an order would contradict that. An undecided
+        // search does not, and the evidence is checked independently anyway.
         let holds = self.is_refuted(&self.needed.clone()) != Some(false);
 
         // Drop reads first, because that never adds configurations.
@@ -287,6 +302,7 @@ impl<'a> EvidenceShrinker<'a> {
     /// attempt.
     fn last_that_refute(&mut self) -> Option<Vec<u32>> {
         let mut calls = self.begun_from(0);
+        // Latest completion first: `!` flips all bits, which reverses the order.
         sort_by_u64(&mut calls, |&call| {
             (!self.timeline.ends[call as usize].moment).into()
         });

@@ -1,5 +1,10 @@
 //! Builds the `Witness` of a key that is not linearizable: its first refuted prefix, the longest
 //! partial orders of that prefix, and the few operations that prove the violation.
+//!
+//! A *prefix* is the history up to some event. The few operations are the *evidence*: its *needed*
+//! calls have no order, whichever of its *optional* calls take effect. A *window* is a short span
+//! of the history. If its calls have no order from any state, the whole history has none. Calls
+//! with the same arguments and response form a *class*, and share its number.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +66,8 @@ pub(crate) fn witnesses<'a>(
     // Finding a key's first refuted prefix is expensive, so start with the keys whose blamed call
     // completes earliest.
     sort_by_u64(&mut refuted, |job| {
+        // `true`: trust the call that the search blames. Only a search whose order failed its
+        // replay is not trusted.
         job.key.event_reached(job.blamed_call(), true).into()
     });
     let others = refuted.split_off(refuted.len().min(KEYS_SHOWN));
@@ -113,6 +120,7 @@ pub(crate) fn witness_of_tied(
     key: &KeyHistory,
     mut furthest: FurthestOrders,
 ) -> Witness {
+    // `NEVER - 1` lies after every event, so these are the calls of the whole history.
     let (calls, op_ids) = key.calls(NEVER - 1);
     // Recompute the final states, because the object has forgotten the states of the search.
     let orders = furthest.orders.iter();
@@ -129,6 +137,8 @@ pub(crate) fn witness_of_tied(
         calls,
         op_ids,
         furthest,
+        // No evidence is searched for. `TooLarge` makes the report say that there are too many
+        // orders to check.
         evidence: KeyEvidence {
             rechecked: Recheck::TooLarge,
             ..KeyEvidence::NONE
@@ -171,6 +181,7 @@ fn analyze_prefix(
     // Only a finished search knows which calls to blame.
     let mut judge = KeyChecker::new(object, calls.to_vec(), None);
     if judge.decide_within(moves.to_refute, budget) != SearchStatus::Refuted {
+        // Use an empty list of blamed calls instead.
         judge = KeyChecker::Refuted(Vec::new());
     }
     let window = judge.window();
@@ -324,6 +335,7 @@ impl<'a> Refutation<'a> {
             Recheck::Holds => Ok(true),
             Recheck::Fails => Ok(false),
             Recheck::TooLarge => Err("there are too many orders to check"),
+            // A counter returned a count that is lower or higher than its adds allow.
             Recheck::OutOfBounds => {
                 Err("there are too many orders to check, but the value is out of range")
             }
@@ -350,7 +362,8 @@ impl<'a> Refutation<'a> {
     fn open_operations(&self) -> Vec<WitnessOp> {
         let open = self.op_ids.iter().filter(|&&operation| {
             let pair = self.recording.pairs[operation as usize];
-            // A stale read is a call of the prefix even if it really began later.
+            // A stale read may return any earlier state, so its call is moved back to the key's
+            // first event. It is thus a call of the prefix even if it really began later.
             pair.invoked <= self.until && pair.completed.is_none_or(|at| at > self.until)
         });
         open.map(|&operation| self.show_operation(operation))
@@ -385,8 +398,8 @@ impl<'a> Refutation<'a> {
     /// Returns the time for which a read was repeated. Returns `None` unless the read only had to
     /// be correct eventually.
     fn time_waited(&self, read: &KeyOp) -> Option<Duration> {
-        // Only the history of a model is certain to have all its events, because it is never
-        // packed.
+        // This needs the full events. Other histories may be packed into a compact form without
+        // them, but the history of a model never is.
         self.key.spec.model()?;
         let invocation_of = |op: &KeyOp| {
             let pair = self.recording.pairs[op.operation as usize];

@@ -14,6 +14,9 @@
 //! elements whose calls have no order. The first prefix in which these have none is usually the
 //! shortest. A *window*, a span of time whose calls have no order from any state, is used in the
 //! same way.
+//!
+//! A *move* is one decision of a search, such as to put a call next in the order. Moves also
+//! measure its work.
 
 use super::elements::{ElementSearch, ElementSet};
 use crate::linearizability::budget::Budget;
@@ -38,8 +41,8 @@ const CONFIRMING_MOVES_EXTRA: u64 = 1 << 17;
 pub(crate) struct MoveLimits {
     /// The limit for refuting a prefix. A prefix that is not refuted by then counts as correct.
     pub(crate) to_refute: u64,
-    /// The limit for finding all orders that are shown, if only an easier search refutes the
-    /// prefix.
+    /// The limit for finding all the longest partial orders, which the counterexample shows. That
+    /// search must try every order, and may not finish if a cheaper method refuted the prefix.
     pub(crate) to_show: u64,
     /// The limit for finding one of those orders.
     pub(crate) to_show_one: u64,
@@ -49,6 +52,7 @@ pub(crate) struct MoveLimits {
 /// move creates a state with all elements. For models, every move is a request to another program.
 pub(crate) fn moves_for(spec: Spec, calls: usize) -> MoveLimits {
     const MANY: u64 = 1 << 14;
+    // The states of a log or a set grow with the calls, and so does the cost of each move.
     let few = (1 << 20) / calls.max(1 << 6) as u64;
     let (to_refute, to_show, to_show_one) = match spec {
         Spec::Log | Spec::Set | Spec::Multiset => (few, few / 4, few),
@@ -80,6 +84,7 @@ pub(crate) fn first_refuted<'a>(
     job: &KeyJob<'_>,
     budget: &'a Budget<'a>,
 ) -> RefutedPrefix<'a> {
+    // `true`: the search can be trusted, because no order of it has failed a replay.
     let from = key.event_reached(job.furthest, true);
     let mut places = completions_from(key, from);
     if places.is_empty() {

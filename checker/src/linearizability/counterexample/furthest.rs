@@ -3,6 +3,9 @@
 //! For example, `write 1` and `write 2` overlap, and a later read returns 3. Two orders get as far
 //! as the read: one ends with 1, and the other with 2. A counterexample shows one order for each
 //! such state.
+//!
+//! A *search* here tries orders of the calls. A *move* is one decision of a search, such as to put
+//! a call next in the order. Moves also measure its work.
 
 use std::sync::Arc;
 
@@ -57,6 +60,7 @@ pub(crate) fn find_furthest(
     // search.
     let search_watching = |call| {
         let mut search = depth_first(object, timeline, call);
+        // `to_show` limits this search for all orders. `to_show_one` limits the fallback below.
         let mut left = moves.to_show;
         let progress = budget.with_limiter(object, |limiter| search.run(&mut left, limiter));
         (search, progress)
@@ -135,12 +139,16 @@ fn distinct_orders(
         }
     }
 
+    // The search merges all states that no later call can see into `UNNAMED`, which has no value to
+    // show.
     if furthest.states.contains(&UNNAMED) {
         resolve_unnamed(object, &mut furthest.states, end_states.into_iter());
     }
     furthest
 }
 
+/// Returns the state after an order. If the order fails its replay, returns the initial state
+/// instead, because the result is only displayed.
 fn end_state(object: &Object, timeline: &Timeline, order: &[u32]) -> StateId {
     let state = object.state_after(&timeline.calls, order);
     state.unwrap_or(object.initial)
@@ -163,6 +171,7 @@ fn order_without(
         if call.completed < until {
             return *call;
         }
+        // The call is still open at `until`, so use the same call without its response.
         Call {
             class: object.classes[call.class as usize].unknown,
             completed: NEVER,

@@ -6,13 +6,14 @@
 //!   process 3               [read 1 !---------]
 //! ```
 //!
-//! A bar is an operation from its invocation to its completion. If the operation does not end in
-//! the prefix, the bar has no right end. The numbers are the positions in the longest partial
-//! order, and `!` marks the operation that has none. Only operations at the end of that order are
-//! drawn.
+//! A bar is an operation from its invocation to its completion. The picture covers the history up
+//! to the first event that no order explains. If an operation has not ended by then, its bar has no
+//! right end. The numbers are the positions in the longest partial order, and `!` marks the
+//! operation that has none. Only operations at the end of that order are drawn.
 //!
-//! The operations that have no order by themselves are drawn in the same way, with a `?` for those
-//! that may or may not have taken effect. Below the lanes are the faults at that time:
+//! A second picture shows the evidence: a few operations that have no order even without the rest
+//! of the history. It has a `?` for those that may or may not have taken effect. Below the lanes
+//! are the faults at that time:
 //!
 //! ```text
 //!   fault            =========  kill n1
@@ -171,6 +172,7 @@ fn order_bars(witness: &Witness) -> Vec<LaneBar<'_>> {
     let placed = numbered.map(|(place, step)| (&step.operation, format!(" #{place}")));
     let refuted = witness.refuted.iter().map(|shown| (shown, " !".to_owned()));
     let open = witness.open.iter().map(|shown| (shown, String::new()));
+    // The failed operation that would have written the value that the refuted operation returned.
     let failed = witness.failed_writer.iter();
     let failed = failed.map(|shown| (shown, " failed".to_owned()));
     // An operation may be in several lists. The first list decides its mark.

@@ -1,4 +1,6 @@
 //! The counterexample that shows that a history is not linearizable, as data and in words.
+//!
+//! A *prefix* here is the history from its start up to some event.
 
 use std::fmt;
 
@@ -95,7 +97,7 @@ pub struct Window {
     pub first: u64,
     /// The index of the window's last event.
     pub last: u64,
-    /// True if every later window certainly has an order, and each needed operation is necessary.
+    /// True if no window that begins later would be enough, and each needed operation is necessary.
     pub smallest: bool,
     /// True if there is no order from any value of the key, and not only from its initial value.
     pub from_any_state: bool,

@@ -1,4 +1,5 @@
-//! Runs every engine on a history, and checks that they agree.
+//! Test helpers that run every engine on a history, and check that the engines agree. An *engine*
+//! is one of the algorithms that decide whether the calls on an object have a linearizable order.
 
 use std::cell::OnceCell;
 use std::fmt::Write;
@@ -81,6 +82,7 @@ impl EngineCase {
     fn depth_first(&self) -> EngineVerdict {
         let mut search = depth_first(&self.object, &self.timeline, None);
         match search.run(&mut self.moves.clone(), &mut Limiter::none()) {
+            // A search that has succeeded returns a single order, the complete one.
             SearchStatus::Explained => self.found(&search.orders()[0]),
             SearchStatus::Refuted => EngineVerdict::Invalid,
             SearchStatus::Paused => EngineVerdict::Nothing,
@@ -103,6 +105,7 @@ impl EngineCase {
     /// Returns the verdict that a user would get, from all engines or from only one.
     fn judge(&self, engine: Option<Engine>) -> EngineVerdict {
         let mut judge = KeyChecker::new(&self.object, self.calls.clone(), engine);
+        // The closure allows any amount of memory.
         match judge.decide(self.moves, &mut |_| true) {
             SearchStatus::Explained if judge.order().is_some() => EngineVerdict::Valid,
             SearchStatus::Explained => EngineVerdict::Wrong,
@@ -189,6 +192,7 @@ pub(super) fn agreed<S: Specification>(
     let verdict = |found: &[(&str, EngineVerdict)]| found.iter().find_map(|(_, it)| it.verdict());
     assert_right(calls, |calls| {
         let found = said(calls);
+        // Without any verdict, only a wrong order can be reported, so the default does not matter.
         contradiction(&found, verdict(&found).unwrap_or(true))
     });
     verdict(&said(calls))

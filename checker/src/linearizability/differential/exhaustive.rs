@@ -1,4 +1,5 @@
-//! Checks the engines on every small history of one register.
+//! Checks the engines on every small history of one register. An *engine* is one of the algorithms
+//! that decide whether the calls on an object have a linearizable order.
 //!
 //! A history consists of a *skeleton*, and the argument and response of each call. The skeleton
 //! says in which order calls begin and end, and which never end. Calls are numbered as they begin.
@@ -16,7 +17,8 @@ use crate::specification::{RegisterCall, RegisterReturn};
 /// The number of calls up to which the test also checks a refutation's evidence.
 const EVIDENCE_CALLS_MAX: usize = 3;
 
-/// All values that the histories use, and one more.
+/// All values that the histories use, and one more, which stands for every value that no call
+/// mentions.
 const STATES: [u16; 4] = [0, 1, 2, 3];
 
 /// The invocation time of a call, and its completion time if it has one.
@@ -185,6 +187,7 @@ impl SkeletonFiller<'_> {
         let register = TestRegister { initial: 0 };
         let is_valid = assert_judged_right(&register, calls);
         if !is_valid && calls.len() <= EVIDENCE_CALLS_MAX {
+            // Check the evidence of the refutation too, from every state that behaves differently.
             assert_sound(&register, calls, &STATES);
         }
         self.tally.count(is_valid);
@@ -213,7 +216,8 @@ fn skeletons_are_counted_right() {
         let whole = |calls: &&Vec<CallSpan>| calls.iter().all(|call| call.1.is_some());
         assert_eq!(all.iter().filter(whole).count(), count);
     }
-    // Four concurrent calls can end in 24 orders.
+    // A bound of three processes excludes only the skeletons in which all four calls are open at
+    // once. Those calls can end in 4! = 24 orders.
     assert_eq!(skeletons(4, 4).len() - skeletons(4, 3).len(), 24);
 }
 
@@ -241,6 +245,8 @@ fn one_history_in_eight_of_four_calls_on_two_values_is_judged_right(part: usize)
     every_history_of_four_calls_on_two_values_is_judged_right(8 * part);
 }
 
+// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
+// With `as sweeps`, the quick test is ignored by default too.
 swept! {
     every_history_of_three_calls_is_judged_right: 1 in 40 as sweeps;
     one_history_in_eight_of_four_calls_on_two_values_is_judged_right: 1 in 50 as sweeps;

@@ -38,6 +38,7 @@ impl Specification for GrowingList {
         match call {
             GrowCall::Read => Effect::Observe(seen.cloned()),
             GrowCall::Write(value) => Effect::Replace(vec![*value]),
+            // `Total` marks a call that is possible in every state.
             GrowCall::Append(_) => Effect::Total,
         }
     }
@@ -61,15 +62,19 @@ pub(crate) fn guessed_growing(
     let mut held: Vec<u8> = Vec::new();
     // `shadows` has the states of one possible execution, from which responses are picked.
     let mut shadows: Vec<Vec<u8>> = vec![held.clone()];
+    // Only the times of this random history of a register are used, so its two values do not
+    // matter.
     let calls = guessed(random, count, processes, 2);
     let growing = calls.into_iter().map(|call| {
         let asked = any_call(random);
+        // One call in four has no effect in this execution, which can make the history invalid.
         if random.below(4) > 0
             && let Some(next) = GrowingList.step(&held, &asked, None)
         {
             held = next;
             shadows.push(held.clone());
         }
+        // The response is the latest state or the one before it, so some reads are stale.
         let recent = shadows.len() - 1 - random.below(2.min(shadows.len() as u64)) as usize;
         TimedCall {
             call: asked,

@@ -1,5 +1,7 @@
 //! Metamorphic tests on recorded histories of several keys. They check that keys are independent:
 //! renaming, merging or splitting them does not change the verdict.
+//!
+//! Each test takes `part`, and checks one in `part` of its histories.
 
 use std::collections::BTreeSet;
 
@@ -65,7 +67,8 @@ fn of_events(like: &History, mut events: Vec<Event>) -> History {
     History::new(like.header.clone(), events)
 }
 
-/// Returns the events of a history, with clients and keys renamed.
+/// Returns the events of a history, with clients and keys renamed. `by` is a tag that goes into
+/// every name, so different tags give different names.
 fn renamed(history: &History, by: u64) -> Vec<Event> {
     let events = history.events.iter().cloned().map(|mut event| {
         if let Process::Client(client) = &mut event.process {
@@ -130,6 +133,7 @@ fn a_history_is_valid_if_it_is_on_each_key(part: usize) {
     });
 }
 
+// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
 swept! {
     names_of_clients_and_keys_do_not_matter: 1 in 6;
     two_histories_of_different_keys_are_valid_if_both_are: 1 in 6;

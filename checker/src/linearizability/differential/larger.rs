@@ -1,5 +1,11 @@
 //! Compares the engines with each other, on random histories that are too large for brute force.
 //! Each engine has a fixed number of moves, and those that decide must agree.
+//!
+//! `right` generates a linearizable history of a register; with 0 as the number of values, it
+//! writes each value only once. `corrupt` gives one read a random response. `spoil` changes a
+//! response, moves an event or removes a call.
+//!
+//! Each test takes `part`, and checks one in `part` of its histories.
 
 use super::engines::agreed;
 use super::generate::{HistoryShape, Random, TestCall, TestRegister, corrupt, right, spoil};
@@ -43,13 +49,15 @@ fn judge_register(random: &mut Random) -> Option<bool> {
         }
     }
     let said = agreed(&TestRegister { initial: 0 }, &calls, MOVES);
+    // An unchanged history came from a real execution, so no engine may refute it.
     assert!(!is_right || said != Some(false), "it happened: {calls:#?}");
     said
 }
 
 fn judge_growing(random: &mut Random) -> Option<bool> {
     let mut shape = any_shape(random);
-    // The result of appends shows how many there were, so keep few calls open.
+    // Every set and order of concurrent appends gives a different list, so the search has many
+    // states. Keep few calls open.
     shape.processes = 2 + shape.processes / 3;
     let mut calls = right_growing(random, shape);
     let is_right = random.one_in(2);
@@ -97,6 +105,8 @@ mod long_sweeps {
     }
 }
 
+// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
+// With `as sweeps`, the quick test is ignored by default too.
 swept! {
     the_engines_agree_on_larger_registers: 1 in 20;
     the_engines_agree_on_larger_lists: 1 in 20 as sweeps;

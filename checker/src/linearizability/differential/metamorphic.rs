@@ -1,5 +1,11 @@
 //! Metamorphic tests: change a history, and check the effect on its verdict. They need no reference
 //! verdict, so the histories may be of any size.
+//!
+//! `right` generates a linearizable history of a register; with 0 as the number of values, it
+//! writes each value only once. `corrupt` gives one read a random response. `spoil` changes a
+//! response, moves an event or removes a call.
+//!
+//! Each test takes `part`, and checks one in `part` of its histories.
 
 use super::engines::agreed;
 use super::generate::{
@@ -12,6 +18,7 @@ use crate::specification::{RegisterCall, RegisterReturn, Specification, TimedCal
 /// The number of histories for each change.
 const HISTORIES: usize = 400;
 
+/// The number of steps that each engine, an algorithm of the checker, may search for.
 const MOVES: u64 = 20_000;
 
 const VALUES: u64 = 4;
@@ -69,6 +76,7 @@ fn assert_keeps<S: Specification>(
         let mut tally = VerdictTally::default();
         let mut random = Random::new(seed as u64);
         let calls = history(&mut random);
+        // `agreed` returns the common verdict of all engines that decide, or `None` if none does.
         let Some(before) = agreed(specification, &calls, MOVES) else {
             return tally;
         };
@@ -314,6 +322,7 @@ fn a_history_is_valid_if_its_halves_are_for_some_value_between(part: usize) {
     tally.assert_mixed("in two halves");
 }
 
+// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
 swept! {
     the_order_in_which_calls_are_given_does_not_matter: 1 in 10;
     how_long_things_take_does_not_matter: 1 in 10;

@@ -1,4 +1,11 @@
-//! Compares the engines with brute force, on small random histories.
+//! Compares the engines with brute force, on small random histories. An *engine* is one of the
+//! algorithms that decide whether the calls on an object have a linearizable order.
+//!
+//! `guessed` generates a history with random responses. `right` generates a linearizable history of
+//! a register; with 0 as the number of values, it writes each value only once. `corrupt` gives one
+//! read a random response. `spoil` changes a response, moves an event or removes a call.
+//!
+//! Each test takes `part`, and checks one in `part` of its histories.
 
 use super::super::limiter::Limiter;
 use super::brute_force::brute_force;
@@ -51,6 +58,7 @@ const KINDS: [HistoryKind; 9] = [
         name: "values written once, and cas that fail",
         judge_one: judge_distinct_with_failing_cas,
     },
+    // A list with appends, which are possible in every state.
     HistoryKind {
         name: "possible everywhere",
         judge_one: judge_growing,
@@ -65,6 +73,8 @@ const KINDS: [HistoryKind; 9] = [
     },
 ];
 
+/// Checks a history with random responses. The arguments bound the random numbers of calls,
+/// processes and values.
 fn judge_guessed(random: &mut Random, length: u64, processes: u64, values: u64) -> bool {
     let count = 2 + random.below(length) as usize;
     let processes = 1 + random.below(processes);
@@ -83,6 +93,7 @@ fn judge_distinct(random: &mut Random) -> bool {
     let calls = guessed_distinct(random, count, processes, cas);
     let register = TestRegister { initial: 0 };
     let (object, numbered) = Object::of_calls(register, &calls);
+    // The engine `zones` must decide every history in which each value is written once.
     let decided = zones::decide(&object, &numbered, &mut Limiter::none());
     assert!(decided.is_some(), "every value is written once: {calls:#?}");
     assert_judged_right(&register, &calls)
@@ -195,6 +206,7 @@ mod long_sweeps {
     }
 }
 
+// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
 swept! {
     random_histories_are_judged_as_by_brute_force: 1 in 20;
 }

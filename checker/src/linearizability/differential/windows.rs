@@ -1,5 +1,11 @@
 //! Compares windows with brute force. A search of a small history is never stuck for long enough to
 //! try a window, so these tests check windows directly.
+//!
+//! A *window* is a short span of the history. If its calls have no order from any state, the whole
+//! history has none.
+//!
+//! `guessed` generates a history with random responses, and `right` a linearizable one. Each test
+//! takes `part`, and checks one in `part` of its histories.
 
 use std::sync::Arc;
 
@@ -74,6 +80,8 @@ fn a_window_is_refuted_exactly_if_it_has_no_order(part: usize) {
         let last = first + random.below(24) as u32;
 
         let (object, numbered) = Object::of_calls(REGISTER, &calls);
+        // Without a focus, all calls within the window must take effect. A focus would require only
+        // the writes and the calls that see one state.
         let window = TimeWindow {
             first,
             last,
@@ -129,6 +137,8 @@ fn growing_windows_refute_only_invalid_histories(part: usize) {
     );
 }
 
+// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
+// With `as sweeps`, the quick test is ignored by default too.
 swept! {
     a_window_is_refuted_exactly_if_it_has_no_order: 1 in 10;
     growing_windows_refute_only_invalid_histories: 1 in 50 as sweeps;

@@ -1,6 +1,11 @@
 //! Searches for an order of a model's calls. The moves are those of [`super::search`], but they are
 //! tried in a different order.
 //!
+//! A *model* here is a specification that a user supplies at run time, such as a program in another
+//! language. A *move* is one decision, such as to put a call next in the order. A *configuration*
+//! is the result of a partial order. A *moment* is a position in the list of all invocations and
+//! completions of the calls.
+//!
 //! A step of a model is slow, and nothing is known about its effect. At every dead end, a
 //! depth-first search would try all sequences of the calls with unknown outcome, with all their
 //! guessed responses, before it swaps the last two completed calls. So here each use of such a call
@@ -70,6 +75,7 @@ impl<B: SlotSet> BestFirst<B> {
         };
         for state in this.search.rules.starts.clone() {
             if this.search.progress != SearchStatus::Explained {
+                // Start in `state`, and advance to the first point that needs a decision.
                 let config = this.search.settled_start(state);
                 this.enter(config, None, 0);
             }
@@ -106,12 +112,15 @@ impl<B: SlotSet> BestFirst<B> {
 
     /// Visits a configuration, and queues its moves.
     fn enter(&mut self, config: SearchState<B>, path: PathEnd, debt: u32) {
+        // The search keeps the path of a complete order, and of the partial orders that a
+        // counterexample shows. Rebuilding a path is slow, so do it only for those.
         if self.search.needs_path(&config) {
             self.search.path = self.moves_to(path);
         }
         self.search.visit(&config);
 
         for next in self.search.moves.drain(..) {
+            // `Move::Use` places a call with unknown outcome.
             let debt = debt + u32::from(matches!(next, Move::Use(_)));
             let setback = FIRST_SETBACK * ((1 << debt.min(DEBT_MAX)) - 1);
             self.listed += 1;
@@ -138,9 +147,10 @@ impl<B: SlotSet> BestFirst<B> {
     }
 }
 
+// `DepthFirst` is the interface of every resumable search, whatever order it tries its moves in.
 impl<B: SlotSet> DepthFirst for BestFirst<B> {
-    /// Counts each step of the model as a move, so that a turn takes about the same time for every
-    /// key.
+    /// Counts each step of the model as a move. The keys take turns of equally many moves, so a
+    /// turn then takes about the same time for every key.
     fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
         while *moves > 0
             && self.search.progress == SearchStatus::Paused
@@ -155,7 +165,7 @@ impl<B: SlotSet> DepthFirst for BestFirst<B> {
     }
 
     fn bytes(&self) -> usize {
-        // Each configuration has two sets of slots.
+        // Each configuration has two bit sets, with one bit for each open call.
         let beside = 2 * self.search.cursor.open.heap_bytes();
         self.search.bytes()
             + self.untried.capacity() * size_of::<Candidate<B>>()

@@ -25,13 +25,16 @@ pub(crate) trait DepthFirst: Send {
     fn orders(&mut self) -> Vec<Vec<u32>>;
 }
 
-/// Creates a search with enough slots for the concurrent calls. It keeps the longest orders up to
-/// the completion of the call `watch`.
+/// Creates a search for an order of the timeline's calls. Each open call needs one bit, its *slot*,
+/// in the search's sets. If there is no order, a counterexample shows the longest partial orders.
+/// The search keeps them only up to the completion of the call `watch`, because copying them is
+/// slow.
 pub(crate) fn depth_first(
     object: &Arc<Object>,
     timeline: &Arc<Timeline>,
     watch: Option<u32>,
 ) -> Box<dyn DepthFirst> {
+    // `false`: each call of unknown outcome is used at most once.
     with_rules(object, timeline, from_initial(object, false), watch)
 }
 
@@ -43,6 +46,7 @@ pub(crate) fn relaxed_search(
     timeline: &Arc<Timeline>,
 ) -> Option<Box<dyn DepthFirst>> {
     let unknown = &timeline.unknown;
+    // `others` has the calls whose effects are unknown.
     if unknown.calls.is_empty() || !unknown.others.is_empty() {
         return None;
     }
@@ -80,6 +84,8 @@ pub(crate) fn with_rules(
 }
 
 fn start<B: SlotSet + 'static>(search: OrderSearch<B>) -> Box<dyn DepthFirst> {
+    // The steps of a specification that a user supplies at run time are slow, and have unknown
+    // effects. A best-first search suits them better.
     if search.is_model {
         return Box::new(BestFirst::start(search));
     }

@@ -183,7 +183,7 @@ impl<'a> CasInserter<'a> {
             }
 
             // A position after the next change is too late. An unseen write just before that change
-            // may help.
+            // may help. `change` is the index in `order` of the call that makes this change.
             let change = place.div_ceil(2).saturating_sub(1);
             if place > from && change == last && self.add_write(change, call) {
                 return Ok(inserted_at(2 * change + 1));

@@ -1,9 +1,14 @@
-//! Lists and applies the moves of the search. [`super::search`] contains the rules, and explains
-//! why they miss no order.
+//! Lists and applies the moves of the search for a linearizable order. A *move* is one decision,
+//! such as to put a call next. [`super::search`] contains the rules, and explains why they miss no
+//! order.
 //!
 //! A *configuration* is a point in the history, with the object's state and the open calls that are
-//! already *placed* in the order. Each open call has a *slot*. A *goal* is a state that an open
-//! call waits for. Interchangeable calls of unknown outcome form a *kind*.
+//! already *placed* in the order. Each open call has a *slot*. In this file, a *goal* is a state
+//! that an open call waits for. A call of unknown outcome may be placed at any time after it began,
+//! to reach a goal. Interchangeable calls of that sort form a *kind*.
+//!
+//! An *optional* call may be left out of the order. A call *avoids* a state if it is possible in
+//! all others, like a failed cas.
 
 use super::order::OrderTrace;
 use super::search::{GoalStates, Move, OrderSearch, SearchState};
@@ -26,6 +31,8 @@ impl GoalStates {
     /// Returns whether it may be useful to reach `state`. If a call waits for any state except the
     /// current one, even this state is useful, because another call may lead away from it.
     fn contains(&self, state: StateId) -> bool {
+        // `any`: an open call may wait for any state. `other`: one waits for any state except the
+        // current one.
         self.any || self.other || self.states.contains(&state)
     }
 }
@@ -44,12 +51,17 @@ impl<B: SlotSet> OrderSearch<B> {
                 // The calls of a kind are interchangeable, so use them in order of invocation.
                 let used = self.used_sets.count(config.used, kind) as usize;
                 let call = self.timeline.unknown.calls[kind as usize][used];
+                // In an unlimited search, a call may be used any number of times, so nothing is
+                // counted.
                 if !self.rules.unlimited {
                     config.used = self.used_sets.add(config.used, kind);
                 }
                 self.replace_state(config, call, trace);
+                // The call is only worth placing if another call sees its state before the next
+                // write.
                 config.unseen = true;
             }
+            // Skip the optional call that completes here.
             Move::Pass => {
                 if let Some((_, CallEnd { slot, .. })) = self.completing() {
                     config.optional.remove(slot);
@@ -171,6 +183,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     fn place(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         let CallEnd { moment, slot } = self.end(call);
+        // True if the order must contain this call.
         let owed = !config.optional.contains(slot);
         config.placed.insert(slot);
         config.optional.remove(slot);
@@ -233,10 +246,10 @@ impl<B: SlotSet> OrderSearch<B> {
             return false;
         }
 
-        // An optional write can be skipped without a decision unless it matters and is useful now.
-        // It matters if a later call sees its value, or if it replaces an avoided value. It is
-        // useful now if it makes a difference, or if open calls that see an earlier value can come
-        // before it.
+        // An optional write is skipped without a decision if it does not matter. It matters if a
+        // later call sees its value, or if it replaces an avoided value. A write that matters is
+        // skipped too if it makes no difference now, and no open call waits that could see an
+        // earlier value before it.
         let of_use_now = !config.unseen && self.makes_a_difference(config, to);
         let matters =
             self.timeline.may_be_seen(to, moment) || self.is_avoided_later(config, moment);
@@ -290,6 +303,8 @@ impl<B: SlotSet> OrderSearch<B> {
                     goals.add(from);
                 }
                 Effect::Avoid(_) => goals.other = true,
+                // The hints of these calls name no state: `Total` is possible in every state, and
+                // `Other` may do anything.
                 Effect::Observe(None) | Effect::Total | Effect::Other => goals.any = true,
                 Effect::Replace(_) => {}
             }
@@ -337,8 +352,9 @@ impl<B: SlotSet> OrderSearch<B> {
             }
         };
 
-        // Consider only the kinds that can help: all of them, those that leave the current state,
-        // or those that write a goal.
+        // Consider only the kinds that can help: all of them, those that lead away from the current
+        // state, or those that write a goal. `leaving` has the last sort: they leave a goal behind
+        // as the state.
         if self.goals.any {
             (0..unknown.calls.len() as u32).for_each(&mut consider);
         } else if self.goals.other {
@@ -373,6 +389,7 @@ impl<B: SlotSet> OrderSearch<B> {
     /// Returns whether no call from the moment `at` on can distinguish two states or their
     /// successors.
     fn is_alike(&self, one: StateId, other: StateId, at: u32) -> bool {
+        // If no call sees either state or its successors, none can tell them apart.
         one == other || !self.is_seen(one, at) && !self.is_seen(other, at)
     }
 

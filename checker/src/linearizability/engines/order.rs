@@ -1,4 +1,7 @@
 //! Builds the order of calls that an engine found.
+//!
+//! A write becomes *optional* when another write is placed while it is open. It can then come just
+//! before that write, where no call sees it, unless the search places it later.
 
 const NONE: u32 = u32::MAX;
 

@@ -4,6 +4,10 @@
 //! cheap, they are grouped into kinds, and indexed by the states that they leave and change. For
 //! example, `write 1`, `write 1`, `write 2` and `write 3` are two kinds if calls only ever see the
 //! value 1.
+//!
+//! A *class* has the calls with the same arguments and response. A *kind* has one class, or several
+//! whose values no call sees. A *moment* is a position in the list of all invocations and
+//! completions of the calls.
 
 use super::timeline::{Moment, Timeline};
 use crate::linearizability::calls::object::{Object, StateId};
@@ -11,7 +15,8 @@ use crate::specification::Effect;
 
 const NONE: u32 = u32::MAX;
 
-/// The base-2 logarithm of the number of moments in a block.
+/// The base-2 logarithm of the number of moments in a block. Indexing writes by block lets a search
+/// look only at those that calls near its position can see.
 const BLOCK_BITS: u32 = 10;
 
 /// The maximum number of blocks in which a write is indexed. A write that is visible for longer
@@ -74,7 +79,8 @@ impl PendingOps {
             self.kinds.resize(class + 1, NONE);
         }
 
-        // All writes of values that no call sees share one kind.
+        // All writes of values that no call sees share one kind. `seen_until` returns the last
+        // moment at which a call sees the state, or 0 if none does.
         let effect = object.effect(class as u32);
         let is_unseen = matches!(effect, Effect::Replace(to) if timeline.seen_until(to) == 0);
         if self.kinds[class] == NONE {
@@ -134,6 +140,8 @@ impl PendingOps {
     /// Returns the kinds that can lead away from `state` and are useful at the moment `at`. Writes
     /// of values that no call can distinguish any more are interchangeable, so at most one of them
     /// is returned.
+    ///
+    /// `is_left` says whether a kind still has a call that has begun and is unused.
     pub(crate) fn away_from(
         &self,
         state: StateId,

@@ -1,4 +1,5 @@
-//! Represents the set of calls with unknown outcome that an order has used as a single number.
+//! Gives a single number to each set of calls with unknown outcome, so that a search can cheaply
+//! record which of them its order has used.
 //!
 //! Such calls stay possible forever, so a bit for each would make every configuration as long as
 //! the history. Instead, equal ones are counted. The counts of all classes are the leaves of a

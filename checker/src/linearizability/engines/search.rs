@@ -20,9 +20,10 @@
 //!   it, unseen. These become optional: they may still be used until they complete.
 //! - So an optional write is placed only if the next call sees its value (`unseen`). While it is
 //!   open, it waits for an open call that needs this value. At its completion, it is used or
-//!   skipped. For a call that avoids a state, any other value will do. A write is also useful
-//!   before such a call begins, if it leaves the avoided state, or hides another write that an open
-//!   call leads to.
+//!   skipped. A call that avoids a state, like a failed cas, accepts any other value. A write can
+//!   be useful even before such a call begins: if that call avoids the current state, or a state
+//!   that an open call needs or produces. For example, `write 2` can replace the 1 that a later
+//!   failed cas must not find.
 //! - Calls with unknown outcome are optional from the start, and stay open forever. Equal ones are
 //!   interchangeable, so they are only counted.
 //! - Among equal calls, the one that completes first is taken.
@@ -91,13 +92,15 @@ pub(crate) struct OrderSearch<B> {
     /// A reusable buffer for listing moves.
     pub(super) candidates: Vec<u32>,
     pub(super) progress: SearchStatus,
+    /// The variant of the search: its start states, and the calls that it may skip or repeat.
     pub(super) rules: SearchRules,
     /// True if the steps come from a model. Such steps are slow, and can have several results.
     pub(super) is_model: bool,
     /// The first completion whose call needs a state that no earlier call leaves. No order can get
     /// past it.
     dead_end: Option<u32>,
-    /// The completion whose furthest orders are kept.
+    /// The completion whose furthest orders are kept for a counterexample. Keeping them at every
+    /// completion would take quadratic time.
     watch: Option<u32>,
     pub(super) furthest: DeepestPoint,
 }
@@ -190,6 +193,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     /// Begins a depth-first search.
     pub(super) fn start_depth_first(mut self) -> Self {
+        // A search of a span from the middle of a history may begin in any of several states.
         for place in 0..self.rules.starts.len() {
             let config = self.settled_start(self.rules.starts[place]);
             self.enter(config);
@@ -213,6 +217,7 @@ impl<B: SlotSet> OrderSearch<B> {
         let mut order = OrderTrace::new(self.timeline.calls.len());
         let trace = &mut order;
         self.cursor.go_to(&self.timeline, 0);
+        // Searches with other start states only need a verdict, and never ask for an order.
         let mut config = self.start(self.object.initial);
         self.settle(&mut config, trace);
         for &next in moves {
@@ -223,6 +228,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     fn start(&self, state: StateId) -> SearchState<B> {
         SearchState {
+            // Each open call has one bit, its slot, in these sets.
             placed: B::empty(self.timeline.slots),
             optional: B::empty(self.timeline.slots),
             at: 0,
@@ -303,7 +309,8 @@ impl<B: SlotSet> OrderSearch<B> {
         self.list_moves(config);
         let choices = self.moves.len() - moves_from;
         // Most configurations without a choice need not be remembered, because a remembered one
-        // follows soon. If calls can be used repeatedly, remember them all.
+        // follows soon. An unlimited search may use calls of unknown outcome repeatedly, so its
+        // moves can go in a circle. It must remember every configuration.
         if choices > 1 || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
             self.seen.insert(self.normalize(config));
         }

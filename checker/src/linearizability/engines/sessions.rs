@@ -10,7 +10,9 @@
 //! - A register does not leave a state that a call still needs, unless another call can bring it back in
 //!   time.
 //! - If no remaining call needs the values of some writes, those writes and their reads are a
-//!   finished *block*. Any order could begin with it, so its alternatives are never tried.
+//!   finished *block*. No other call depends on the values that the block writes or replaces. So
+//!   any order of the remaining calls stays valid if the block moves to its front, and the block's
+//!   alternatives are never tried.
 //!
 //! If every value is written once, these rules leave nothing to guess: a write whose reads must
 //! wait for another write is abandoned at once, and every other write makes a block. If values
@@ -59,11 +61,13 @@ pub(crate) struct SessionSearch {
     keys: Vec<Key>,
     demand_bytes: usize,
     all: Arc<SessionCalls>,
-    /// The key and the guide of each call. Empty if there is only one key.
+    /// The key of each call, and its *guide*: an order that was already found for that key by
+    /// itself. Empty if there is only one key.
     joint: JointCalls,
     /// Each call's completed successor in its session, or `NONE`.
     next: Vec<u32>,
-    /// The rank of each call. Among ready calls, the lowest rank is tried first.
+    /// The rank of each call. Among ready calls, the lowest rank is tried first. The caller
+    /// supplies the ranks, as its best guess of the order.
     ranks: Vec<u32>,
     /// The completed calls, sorted by completion.
     by_completion: Vec<u32>,
@@ -77,15 +81,17 @@ pub(crate) struct SessionSearch {
     ready: Vec<u32>,
     /// The order so far.
     steps: Vec<Step>,
-    /// A hash of the states of all keys.
+    /// A hash of the states of all keys. It is exact for one key. For several, a collision of its
+    /// 64 bits would make the search skip a configuration that it has not tried.
     fingerprint: u64,
     choices: Vec<Choice>,
 
     /// The configurations that lead to no order. The ready calls say which are placed.
     failed: FxHashSet<Configuration>,
     failed_bytes: usize,
-    /// The number of each sequence of placed calls with unknown outcome, keyed by the number of the
-    /// sequence without its last call, and that call.
+    /// Numbers the sequences of placed calls with unknown outcome, so that a configuration needs
+    /// only one number for them. Maps the number of a sequence and one more call to the number of
+    /// the longer sequence.
     used_ids: FxHashMap<(UsedId, u32), UsedId>,
     pub(crate) deepest: DeadEnd,
     /// The number of tries since the order last grew beyond `deepest`.
@@ -273,6 +279,7 @@ impl SessionSearch {
 
     /// Returns the size in bytes, without the calls.
     pub(crate) fn bytes(&self) -> usize {
+        // `next`, `ranks` and `by_completion` each have up to one number for each call.
         let numbers = 3 * self.next.len() + self.deepest.order.capacity();
         numbers * size_of::<u32>()
             + self.joint.bytes()
@@ -291,6 +298,8 @@ impl SessionSearch {
         self.moves_of_try += 1;
         if self.steps.len() > reached {
             self.moves_of_try = 0;
+            // The shuffle has got past the dead end. From here on, the caller's ranks are the best
+            // guess again.
             if self.tries > 0 && self.steps.len() > reached + STEPS_BACK[0] {
                 self.change_sequence(0);
             }
@@ -422,9 +431,13 @@ impl SessionSearch {
                 self.guided_move(self.ready[tried % count], tried < count)
             } else if tried < 2 * count {
                 let call = self.ready[tried % count];
+                // The first pass takes the calls that are not early, and the second takes the early
+                // ones.
                 (self.is_early(call) == (tried >= count)).then_some(call)
             } else {
                 let (call, twin) = *self.unknown.get(tried - 2 * count)?;
+                // If a call needs the current state and nothing can restore it in time, the state
+                // must not change. Every useful call of unknown outcome would change it.
                 let is_lost = self.keys.len() == 1 && self.find_stranded(0, NONE).is_some();
                 if call >= self.now.begun || is_lost {
                     return None;
@@ -454,6 +467,8 @@ impl SessionSearch {
         let completed = self.all.calls[call as usize].completed;
         let needers = demand.needers_of(state, &self.is_placed);
         let mut close = needers.take_while(|it| self.all.calls[*it as usize].invoked <= completed);
+        // A predecessor that needs the same value can follow `call` at once, so it holds nothing
+        // up.
         close.any(|needer| {
             let previous = self.all.previous[needer as usize];
             previous != NONE
@@ -519,7 +534,8 @@ impl SessionSearch {
             return;
         }
 
-        // Blame a stranded call, or else the ready call that completes first.
+        // Blame a stranded call, or else the ready call that completes first. With several keys,
+        // only the first is examined, because the joint check reports no blame.
         let blamed = self.find_stranded(0, NONE).or_else(|| {
             let ready = self.ready.iter().copied();
             ready.min_by_key(|call| self.call(*call).completed)

@@ -1,5 +1,9 @@
 //! Notices that a search is stuck, and decides how much work [`super::windows`] may do.
 //!
+//! A *window* is a short span of the history. If its calls have no order from any state, the whole
+//! history has none. A *move* is one decision of a search, such as to put a call next in the order.
+//! Moves also measure its work.
+//!
 //! A search of a valid history gets stuck too, and then all work on windows is wasted. So windows
 //! get only a small share of the moves that the search has made without getting further.
 
@@ -37,7 +41,8 @@ impl Stall {
         }
     }
 
-    /// Records a turn of `moves` moves. If an attempt is due, returns the number of moves that
+    /// Records that the search has made `moves` more moves, and that `furthest` is the call whose
+    /// completion it cannot explain yet. If an attempt is due, returns the number of moves that
     /// windows may make.
     pub(crate) fn record_turn(&mut self, furthest: u32, moves: u64) -> Option<u64> {
         if self.call != Some(furthest) {

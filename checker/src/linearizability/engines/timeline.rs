@@ -4,6 +4,11 @@
 //! A call holds a *slot* while it is open, and a later call reuses that slot. So a set of open
 //! calls needs only as many bits as there are concurrent calls.
 //!
+//! A call *leaves* the state that the object has after it. It *avoids* a state if it is possible in
+//! all others, like a failed cas. `UNNAMED` stands for all states that no call mentions. Calls with
+//! the same arguments and response form a *class*, and interchangeable calls with unknown outcome
+//! form a *kind*.
+//!
 //! ```text
 //! call 0, slot 0    |-----|
 //! call 1, slot 1       |-----------|
@@ -41,6 +46,7 @@ pub(crate) struct Timeline {
     avoided_until: Vec<u32>,
     /// The last moment at which any state can matter.
     any_seen_until: u32,
+    /// The state numbers for the beginnings of strings, if calls append to a string.
     prefixes: PrefixStates,
 }
 
@@ -53,8 +59,9 @@ pub(crate) struct SearchRules {
     /// completion.
     pub(crate) optional: Vec<bool>,
     /// True if calls with unknown outcome can be used any number of times once they have begun.
-    /// This allows more orders, so only a refutation is conclusive. But nothing is counted, so
-    /// there are far fewer configurations to refute.
+    /// This allows more orders, so only a refutation is conclusive. But the search need not count
+    /// how many of these calls each partial order has used, so far fewer partial orders are
+    /// distinct.
     pub(crate) unlimited: bool,
 }
 
@@ -142,7 +149,8 @@ impl Timeline {
 
     #[inline]
     fn last_moment(&self, lasts: &[u32], state: StateId) -> u32 {
-        // A numbered prefix has no entry of its own, so use that of its string.
+        // The beginning of a string has a state number, but no entry of its own. So use the entry
+        // of the whole string, whose state is the second field in `prefixes`.
         let text = || lasts.get(self.prefixes.0[self.prefixes.position(state)?].1 as usize);
         *lasts.get(state as usize).or_else(text).unwrap_or(&0)
     }
@@ -165,6 +173,7 @@ impl Timeline {
         let mut free = Vec::new();
         let mut open = BinaryHeap::new();
         for place in 0..self.calls.len() {
+            // Reserving no memory just checks the limits.
             if place % CALLS_IN_SLICE == 0 && !limiter.reserve(0) {
                 return false;
             }
@@ -265,6 +274,7 @@ impl Timeline {
             }
             match effect.sees() {
                 Visibility::One(state) => extend_until(&mut self.seen_until, state, until),
+                // A call that is possible in every state, such as an append.
                 Visibility::Any if effect == Effect::Total => {
                     extended_until = extended_until.max(until);
                 }
@@ -278,7 +288,8 @@ impl Timeline {
         }
 
         // A state also matters if it leads to one that a call sees or avoids. If the successors are
-        // unknown, every state matters.
+        // unknown, every state matters. Both calls return the same prefixes, so one result is
+        // enough.
         object.steps.propagate(&mut self.avoided_until);
         match object.steps.propagate(&mut self.seen_until) {
             Some(prefixes) => self.prefixes = prefixes,

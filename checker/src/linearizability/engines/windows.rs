@@ -23,8 +23,11 @@
 //! remains true if fewer calls are needed. A window with an order proves nothing.
 //!
 //! Amid many busy clients, even a short window has too many orders. So a window can have a *focus*:
-//! the state that the stuck call sees. Then only writes and the calls that see this state are needed,
-//! and [`super::subhistory`] leaves out most of the others.
+//! the state that the stuck call sees. Then only writes and the calls that see this state are
+//! needed, and [`super::subhistory`] leaves out most of the others.
+//!
+//! A *move* is one decision of a search, such as to put a call next in the order. Moves also
+//! measure its work.
 
 use std::sync::Arc;
 
@@ -101,6 +104,8 @@ impl TimeWindow {
 
         let needed = self.needed_calls(object, &calls);
         let timeline = Timeline::new(object, calls, limiter).ok()?;
+        // The 0 is the first moment of the timeline, which has only the calls that overlap the
+        // window.
         let part = CallSelector::new(object, &timeline).choose(&needed, 0, StartState::Anywhere);
         part.is_refuted(object, moves, limiter)
     }
@@ -113,6 +118,7 @@ pub(crate) fn supports_windows(object: &Object, calls: &[Call]) -> bool {
         let effect = object.effect(call.class);
         effect.sees() != Visibility::Any || call.is_unknown() && effect.is_read_only()
     };
+    // A model, which a user supplies at run time, cannot start in a state that it does not know.
     !object.steps.is_model() && calls.iter().all(is_supported)
 }
 
@@ -186,7 +192,10 @@ impl NestedWindows<'_> {
     ) -> Option<TimeWindow> {
         // The windows before `low` have an order, and those from `high` on are too hard.
         let (mut low, mut high) = (0, self.firsts.len());
+        // Reserving no memory just checks the limits.
         while low < high && moves > 0 && limiter.reserve(0) {
+            // While windows have an order, `low` becomes `next + 1`, so the indices tried are 0, 2,
+            // 6, 14, ….
             let next = low.midpoint(high).min(2 * low);
             let window = TimeWindow {
                 first: self.firsts[next],

@@ -79,7 +79,7 @@ struct ValueCluster {
     child: u32,
     /// The invocation of the write.
     begun: Tick,
-    /// The earliest completion in the cluster.
+    /// The earliest completion in the cluster. In a forward zone, it comes before `start`.
     finish: Tick,
     /// The latest invocation in the cluster.
     start: Tick,
@@ -164,7 +164,8 @@ fn find_order(
         return Ok(order);
     }
 
-    // Insert the calls that avoid a value, with the help of unseen writes.
+    // Insert the calls that avoid a value. A write with unknown outcome that no call read can help:
+    // it gives the register another value for a while.
     let spare = clusters.spare_writes(object, calls);
     let inserter = CasInserter::new(object, calls, order, spare).ok_or(NoOrder::Undecided)?;
     inserter.insert_all(limiter)
@@ -195,6 +196,7 @@ fn build_clusters(
 
 #[inline]
 fn count_move(limiter: &mut Limiter<'_>) -> Result<(), NoOrder> {
+    // The memory was reserved in advance, so report none here.
     if !limiter.allows(|| 0) {
         return Err(NoOrder::Undecided);
     }
@@ -222,6 +224,8 @@ impl ClusterSet {
             next: vec![NONE; calls.len()],
             ..ClusterSet::default()
         };
+        // The initial value needs a zone only if a read or a cas sees it, which marks it as needed
+        // later.
         clusters.add(object.initial, NONE, BEGINNING, BEGINNING, false);
 
         for (number, call) in (0..).zip(calls) {
@@ -464,6 +468,7 @@ impl ClusterSet {
     /// Builds the refutation for two chains whose zones exclude each other. It blames the last to
     /// complete of the calls that bound these zones.
     fn refuted_by(&self, calls: &[Call], chains: [u32; 2]) -> NoOrder {
+        // `last` is the latest completion so far, and `shows` is the call that has it.
         let mut last = 0;
         let mut shows = 0;
         for number in chains {

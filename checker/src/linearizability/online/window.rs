@@ -14,6 +14,9 @@
 //! The first case can add orders: an operation with unknown outcome may have taken effect before
 //! the write without proof, and forgotten reads no longer say which of two writes came first. Sets
 //! and logs forget nothing. Counters, locks and containers forget nothing after an unknown outcome.
+//!
+//! A *move* is one decision of a search, such as to put a call next in the order. Moves also
+//! measure its work.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::{Event, Header, Kind, Value};
@@ -146,6 +149,7 @@ impl KeyWindow {
 
         // A part that is too hard does not end the loop: a later one may be refuted.
         let (mut order, mut is_explained) = (Vec::new(), true);
+        // Some objects are split into independent parts, such as the elements of a set.
         for part in &parts {
             let mut judge = KeyChecker::new(&part.object, part.all_calls().collect(), None);
             match judge.decide_within(moves, &budget) {
@@ -181,6 +185,8 @@ impl KeyWindow {
             let completion = it.completion.as_ref().map(|end| (end.kind, &end.value));
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
             pushed.map_err(|(InCall(expected) | InAnswer(expected))| expected)?;
+            // A model may let a read return anything until the system has settled. Such a read
+            // proves nothing while the history still grows.
             reader.ignore_if_eventual(it.f);
         }
         Ok(reader.into_parts())
@@ -209,6 +215,7 @@ impl KeyWindow {
 
     /// Forgets operations as the module describes. `order` is an order of the calls of `key`.
     fn forget_settled(&mut self, key: &KeyHistory, order: &[u32]) {
+        // `NEVER - 1` lies after every event, so these are the calls of the whole history.
         let (calls, operations) = key.calls(NEVER - 1);
         let mut is_kept = vec![false; self.len()];
         let is_settled = match settled_prefix(key, &calls, order) {
@@ -222,8 +229,8 @@ impl KeyWindow {
             }
         };
 
-        // Operations that are not calls reveal nothing, so they are dropped. So are reads that
-        // ended with an unknown outcome.
+        // `calls` lacks the operations that failed or reveal nothing, so those are dropped. So are
+        // reads that ended with an unknown outcome.
         for ((call, operation), is_settled) in calls.iter().zip(operations).zip(is_settled) {
             let has_given_up =
                 call.is_unknown() && self.operations[operation as usize].completed != NEVER;
@@ -328,7 +335,7 @@ struct StateUse {
 }
 
 /// Counts the uses of each state, assuming that `write` hides the calls before it. The entry `None`
-/// counts the calls whose result is unknown.
+/// counts the calls that may change the state to one that is not known in advance.
 fn state_uses(
     object: &Object,
     calls: &[Call],

@@ -1,4 +1,5 @@
-//! Decides whether the keys of a history with equal times have one order together, once each has its own.
+//! Decides whether all keys of a history with equal times have one order together. The checker of
+//! linearizability calls this after it has found an order for each key by itself.
 //!
 //! Two sessions may each write a key and then miss the write of the other, all within one tick of
 //! the clock. Each key then has an order, but one key needs the first session to be ahead, and the
@@ -23,7 +24,7 @@ const MOVES_IN_TURN: u64 = 1 << 12;
 /// A key whose calls have an order.
 pub(super) struct OrderedKey<'a> {
     pub(super) object: &'a Arc<Object>,
-    /// The calls, at their guessed positions.
+    /// The calls, with their events in the order that was guessed for equal times.
     pub(super) calls: Vec<Call>,
     pub(super) order: &'a [u32],
 }
@@ -32,6 +33,8 @@ pub(super) struct OrderedKey<'a> {
 pub(super) struct JointCheck {
     objects: Vec<Arc<Object>>,
     keys: Vec<u32>,
+    /// The calls with only the order that the history proves: that of their times and their
+    /// sessions.
     proved: Arc<SessionCalls>,
     search: SessionSearch,
 }
@@ -45,6 +48,7 @@ pub(crate) fn have_one_order(
 ) -> Option<bool> {
     let (mut keys, mut processes) = (Vec::new(), Vec::new());
     for job in jobs {
+        // `NEVER - 1` lies after every event, so these are the calls of the whole history.
         let (calls, operations) = job.key.calls(NEVER - 1);
         processes.push(Vec::from_iter(
             operations.iter().map(|it| ties.recording.process_of(*it)),
@@ -57,6 +61,7 @@ pub(crate) fn have_one_order(
     }
 
     let mut check = JointCheck::new(keys, processes, &ties.ticks);
+    // A limiter tracks the states of only one object, so use the first key's.
     let first = &jobs.first()?.key.object;
     budget.with_limiter(first, |limiter| check.run(limiter))
 }
@@ -82,7 +87,7 @@ impl JointCheck {
         let proved = Arc::new(ticks.proved_calls(&guessed, &sessions));
         drop((guessed, sessions, processes));
 
-        // Each key's own order becomes its guide.
+        // Each key's own order becomes its *guide*, which the search follows where it can.
         let mut joint = JointCalls {
             keys: places.into_iter().map(|(_, key, _)| key).collect(),
             guides: vec![NONE; proved.calls.len()],

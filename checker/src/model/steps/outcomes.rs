@@ -3,6 +3,10 @@
 //! Instead of outcomes, the model may reply with a request for a part of the response, such as the
 //! id that `create()` returned. It is then called again with that part. If the history has no
 //! response, the model is called once for each guess, and the outcomes of all guesses are possible.
+//!
+//! The guesses are the values that were *seen* in the history, a *made-up* value far above all
+//! others, and *gaps*: unseen values just above the seen ones. A *class* is a call with its
+//! recorded response.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -54,6 +58,7 @@ impl KeySteps {
         self.model_steps.fetch_add(1, Relaxed);
         let model = self.context.model;
         let is_guess = !step.parts.is_empty() && !matches!(answer, Answer::Known(_));
+        // A refuted search is repeated thoroughly. The model must then give each reply twice.
         match &*model.reply(step, self.scrutiny().is_thorough())? {
             Reply::Outcomes(all) => outcomes.extend_from_slice(all),
             // Ignore an error after a guess, which may have a form that no real response has.
@@ -70,6 +75,7 @@ impl KeySteps {
                 Answer::Known(whole) => {
                     self.try_part(step, path, part_at(whole, path), answer, outcomes)?;
                 }
+                // An `Echo` only repeats the argument, so the real response is unknown too.
                 Answer::Echo | Answer::Unknown => self.guess_part(step, path, outcomes)?,
             },
         }

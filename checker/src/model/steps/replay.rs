@@ -2,6 +2,8 @@
 //!
 //! A replay first carries all possible states along, which needs no backtracking. If they become
 //! too many, it begins again and follows one state at a time.
+//!
+//! A call is given by its *class*: the number of its arguments and response.
 
 use rustc_hash::FxHashSet;
 
@@ -78,6 +80,8 @@ impl KeySteps {
         let mut latest_first = (0..states.len()).rev().take(LOOKED_BACK_MAX);
         let position = latest_first.find(|&position| {
             let next = self.step(states[position], dead_end.class);
+            // `ANY` means that the step could not be computed, which does not show that the call
+            // was possible.
             next.is_some_and(|next| next != KeySteps::ANY)
         });
 

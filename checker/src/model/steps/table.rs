@@ -16,7 +16,8 @@ pub(super) struct StateTable {
     /// The sets, indexed by their numbers. The table is empty before the first step.
     pub(super) sets: Vec<PossibleStates>,
     numbers: FxHashMap<PossibleStates, StateId>,
-    /// The result of each class in each set; `None` if the call is impossible there.
+    /// The set that follows each set under each *class*, which is a numbered call with its
+    /// response; `None` if the call is impossible there.
     pub(super) steps: FxHashMap<(StateId, u32), Option<StateId>>,
     /// The size of the sets with their states.
     heap: usize,

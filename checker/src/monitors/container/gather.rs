@@ -30,9 +30,12 @@ impl Contents {
             contents.add_read(operation, intervals, &mut index)?;
         }
 
+        // Sort by value, and then by time. An invocation is a position of 32 bits, so it fits in
+        // the low half.
         sort_by_u64(&mut contents.peeks, |peek| {
             u64::from(peek.value) << 32 | peek.from
         });
+        // `pending` has the takes with an unknown outcome.
         contents.pending.sort_unstable();
         contents.values = index.held;
         contents.narrow()?;
@@ -107,6 +110,8 @@ impl Contents {
 }
 
 impl Lifespan {
+    /// Records a take or a peek. Updates `seen`, the earliest completion of an operation that saw
+    /// the value, and `take_from`, the latest invocation of an operation on it.
     fn record_read(&mut self, operation: u32, interval: &Interval<ItemOp>) {
         if interval.until() < self.seen {
             (self.seen, self.seen_by) = (interval.until(), operation);
@@ -129,6 +134,7 @@ struct ValueIndex {
 impl ValueIndex {
     fn put(&mut self, value: u32, put: u32, interval: &Interval<ItemOp>) -> Result<(), Failure> {
         if self.places.contains_key(&value) || self.unseen.contains_key(&value) {
+            // A repeated value is legal, but these monitors support only distinct values.
             return Err(Failure::Undecided);
         }
         if interval.completed.is_some() {

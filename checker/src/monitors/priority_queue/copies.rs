@@ -1,4 +1,6 @@
-//! Monitors priority queues with equal values.
+//! Decides the linearizability of priority queues with equal values, for the monitor in the parent
+//! module. It works in *rounds*: each decides the history under one assignment of inserts to polls,
+//! and then changes the assignment.
 //!
 //! Equal values never block each other, and a poll may have taken any of them. So a history is
 //! valid exactly if it is valid for some assignment of inserts to polls. One valid assignment is
@@ -149,6 +151,8 @@ impl<'a> Matching<'a> {
 
             let mut choices = CHOICES_MAX;
             if !self.try_assignments(&few, &polls, 0, rank, &mut choices, limiter)? {
+                // An operation of unknown outcome is free to have no effect, so the rest has no
+                // order without it either.
                 few.retain(|&operation| self.intervals[operation as usize].completed.is_some());
                 return Some(Decision::refuted(few));
             }

@@ -1,4 +1,8 @@
 //! Builds the order of a priority queue's operations from the moments of its polls and peeks.
+//!
+//! A *moment* is a position among all invocations and completions. The parent module has chosen one
+//! for each poll and peek. The value with the lowest *rank* has the highest priority, and is polled
+//! first.
 
 use std::cmp::Reverse;
 
@@ -6,7 +10,9 @@ use super::ValueTimes;
 use crate::monitors::container::Lifespan;
 use crate::monitors::{NEVER, Time, TimedOp};
 
-/// The order within one moment, in which no value hides another from an operation.
+/// The order of the operations within one moment. A poll or a peek must not find a value of higher
+/// priority inside. So values leave first, from the highest priority down, and those that stay
+/// enter last, from the lowest priority up.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     /// The operations on values that leave now, by rank.
@@ -70,6 +76,8 @@ fn add_events(value: &Lifespan, times: &ValueTimes, rank: u32, events: &mut Vec<
         }
     };
 
+    // Insert at the latest possible time, `put_until`, unless a poll or a peek sees the value
+    // earlier.
     let mut inserted = value.put_until.min(times.poll);
     for peek in &times.peeks {
         inserted = inserted.min(peek.time);

@@ -5,6 +5,7 @@ use serde::Deserialize;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum EtcdCall {
     Range(Range),
+    /// A read of an old revision, checked as if it ran while that revision was current.
     Snapshot(Range),
     Txn(Txn),
     Grant(LeaseCall),
@@ -37,6 +38,8 @@ pub(crate) struct Txn {
     pub(super) on_success: Vec<Step>,
     #[serde(rename = "else")]
     pub(super) on_failure: Vec<Step>,
+    /// The only revisions that this transaction can have made, if the importer of the history has
+    /// worked that out.
     #[serde(rename = "may-make")]
     may_make: Option<Vec<i64>>,
 }
@@ -45,6 +48,7 @@ pub(crate) struct Txn {
 #[serde(default, deny_unknown_fields)]
 pub(super) struct Condition {
     pub(super) key: String,
+    /// The expected revision of the key's last change; 0 if the key must be missing.
     pub(super) modified: i64,
     /// The expected version. If it is set, `modified` is not compared.
     pub(super) version: Option<i64>,
@@ -78,7 +82,8 @@ pub(crate) struct Compaction {
     pub(super) at: i64,
 }
 
-/// A response from etcd. The fields that are `None` were not recorded, except for `refused`.
+/// A response from etcd. A field that is `None` was not recorded, except that `refused` is `None`
+/// if the call was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Deserialize)]
 pub(crate) struct Answer {
     pub(super) revision: Option<i64>,
@@ -143,6 +148,8 @@ impl EtcdCall {
         match self {
             EtcdCall::Range(_) | EtcdCall::Snapshot(_) => true,
             EtcdCall::Txn(txn) => txn.is_read_only(answer.and_then(|it| it.succeeded)),
+            // 0 stands for a lease whose id the client never received. No call can use it, so the
+            // store ignores it.
             EtcdCall::Grant(grant) => grant.lease == 0,
             EtcdCall::Revoke(_) => false,
             EtcdCall::Compact(_) => answer.is_some_and(|it| it.refused.is_some()),

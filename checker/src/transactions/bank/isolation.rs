@@ -71,7 +71,8 @@ impl TransferOp<'_> {
 }
 
 impl<'a> BankHistory<'a> {
-    /// Searches for an order of reads and transfers. Each read must be right by itself.
+    /// Searches for an order of reads and transfers. The caller must first have checked each read
+    /// without the others, such as its total.
     pub(super) fn check_order(&self, search: OrderSearch<'_>) -> Verdict<Witness> {
         let OrderSearch { freshness, budget } = search;
         let Timeline { ops, originals } = self.timeline();
@@ -229,6 +230,8 @@ impl<'a> BankHistory<'a> {
             };
 
             // A read of balances that never existed is refuted faster without the other reads.
+            // `true` allows overdrafts, which makes the search cheaper. It only adds orders, so a
+            // refutation still holds.
             if matches!(all[stuck].kind, BankKind::Read(_)) {
                 let alone = with_old_reads(start, all, OldReads::Only(stuck), true, may_run);
                 if matches!(alone, BankResult::None(_)) {

@@ -46,6 +46,7 @@ pub(super) struct TimedOp {
     pub(super) invoked: u64,
     /// The event that completed the operation; `None` if its outcome is unknown.
     pub(super) completed: Option<u64>,
+    /// The operation itself. This is unrelated to the *kinds* of equal transfers.
     pub(super) kind: BankKind,
 }
 
@@ -92,6 +93,7 @@ enum Strategy {
 /// The result of the search for an order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum BankResult {
+    /// An order exists.
     Order,
     /// No order exists.
     None(StuckAt),
@@ -505,6 +507,8 @@ impl<'a> BankSearch<'a> {
     /// Returns true if the search has made no progress for too long.
     fn is_unlikely(&self, most: u32) -> bool {
         let is_near = self.near.contains(&self.furthest.at);
+        // Within the window, the search tries every open transfer, so it gets more steps, in
+        // proportion to the widest window.
         let extra = if is_near { 64 * most } else { 0 };
         self.frames.is_empty() || self.idle > LIKELY_IDLE_MAX + extra
     }
@@ -666,7 +670,8 @@ impl<'a> BankSearch<'a> {
     ) -> Listing {
         let due = self.bank.events[frame.state.at as usize].operation;
         let due_kind = self.bank.transfer_kind(due);
-        // A read that sees the transfer which ends now can be placed after it, by a later move.
+        // `due` is the operation that completes at this event. If it is a transfer, its kind is
+        // left out of the supply: a later move can place a read that sees it.
         let supply = Available::new(self.bank, &frame.state, &self.used_sets, due_kind, outcomes);
         let effort = match outcomes {
             Outcomes::Known => None,
@@ -747,6 +752,7 @@ impl<'a> BankSearch<'a> {
     fn retain_covered(&mut self, moves: &mut Vec<BankMove>, balances: &[Money]) {
         let kinds = &self.bank.kinds;
         moves.retain_mut(|choice| {
+            // The 0 starts the count of steps that `order_covered` limits.
             if order_covered(kinds, balances, &mut choice.transfers, &mut 0) {
                 return true;
             }
@@ -778,6 +784,7 @@ impl<'a> BankSearch<'a> {
         let mut single = supply.kinds;
         single.retain(|&Supply { kind, open, .. }| {
             let pays = unpaid.is_some_and(|unpaid| unpaid.from == kinds[kind].to);
+            // `open` counts the waiting transfers of this kind that will succeed.
             let is_tried = self.strategy == Strategy::All || is_near && open > 0;
             let may_help = pays || is_tried || self.late.contains(&kind);
             may_help && kinds[kind].is_covered(&frame.balances)

@@ -11,6 +11,10 @@
 //!
 //! Reachability is kept in vector clocks over chains of transactions, which play the role of
 //! sessions. Each round looks only at the changes since the last one.
+//!
+//! A *polygraph* is the dependency graph, with the reads and writes that an order must also
+//! explain. For snapshot isolation, each transaction is two vertices: a first half that reads, and
+//! a second that writes.
 
 use std::ops::Range;
 
@@ -137,6 +141,8 @@ impl ImpliedEdges {
     }
 
     fn bytes(&self) -> usize {
+        // The seven numbers are a rough allowance for each edge's entries in the graph and in the
+        // set of seen edges.
         (size_of::<EdgeCause>() + 7 * size_of::<u32>()) * self.links.edges.len()
     }
 
@@ -144,6 +150,7 @@ impl ImpliedEdges {
     pub(super) fn graph(&self, poly: &Polygraph) -> TxnGraph {
         let mut edges = poly.graph.edges.clone();
         let implied = self.links.edges[self.given..].iter();
+        // An inferred edge has the neutral kind `ON`, and no read or write at its ends.
         edges.extend(implied.map(|it| Edge::new(ON, (it.from, NOWHERE), (it.to, NOWHERE))));
         TxnGraph::new(poly.graph.transactions, poly.graph.vertices(), edges)
     }
@@ -406,6 +413,8 @@ struct KeyIndex {
     reads: Vec<Vec<u32>>,
     /// By vertex, its own entries in `writers`.
     writes: Vec<Vec<u32>>,
+    /// True if two transactions that write the same key may overlap, which snapshot isolation
+    /// forbids.
     may_overlap: bool,
 }
 
@@ -413,6 +422,8 @@ struct KeyIndex {
 #[derive(Clone, Copy)]
 struct KeyWriter {
     txn: u32,
+    /// The vertex from which no other transaction may write the key: the reading half under
+    /// snapshot isolation, and otherwise `txn`.
     since: u32,
     /// The number of its key among those that are written.
     key: u32,
@@ -587,6 +598,8 @@ impl KeyIndex {
         for NewWriters { group, before, now } in self.new_writers(clocks, write.txn, write.key) {
             let chain = chain_of(self.writers[group.start as usize].txn);
             let handled = previous.map_or(0, |it| clocks.before(it, chain));
+            // Visit the chain's writers that precede this write, except those that an earlier round
+            // or the previous write has covered.
             for number in group_end(&self.places, &group, before.max(handled))
                 ..group_end(&self.places, &group, now)
             {

@@ -91,6 +91,8 @@ impl TopoOrder {
 
     pub(super) fn bytes(&self) -> usize {
         let vertex = 2 * size_of::<Vec<HalfEdge>>() + size_of::<HalfEdge>() + 2 * size_of::<u32>();
+        // A rough estimate: eight half edges for the permanent edges of each vertex, and four for
+        // each added edge, which has two and may have spare capacity.
         self.ranks.len() * (vertex + 8 * size_of::<HalfEdge>())
             + self.added.len() * (4 * size_of::<HalfEdge>() + size_of::<(u32, u32)>())
     }

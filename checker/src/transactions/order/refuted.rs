@@ -7,6 +7,12 @@
 //! T2 precedes the read of x, so it precedes T1. The read of y gives the opposite edge.
 //!
 //! These edges usually close a cycle. If they do not, the witness only says that there is no order.
+//!
+//! A *polygraph* is the dependency graph, with the reads and writes that an order must also
+//! explain. For levels with snapshots, it is *split*: each transaction is two vertices, a half that
+//! reads and a later half that writes. A write's `since` is the vertex from which no other
+//! transaction may write its key. That is the reading half under snapshot isolation, and otherwise
+//! the write's own vertex.
 
 use std::collections::VecDeque;
 
@@ -166,6 +172,8 @@ impl<'a> CycleFinder<'a> {
                 let Some(seen) = of_key.clone().find(|it| it.txn == *seen) else {
                     continue;
                 };
+                // Skip the write that was read, and any write whose `since` is the reader: that is
+                // the reader's own.
                 for other in of_key.filter(|it| it.since != read.txn && it.txn != seen.txn) {
                     if let Some(closed) = self.infer(read, seen, other) {
                         return Some(closed);
@@ -182,6 +190,7 @@ impl<'a> CycleFinder<'a> {
     /// evidence if they close a cycle.
     fn infer(&mut self, read: &PolyRead, seen: &PolyWrite, other: &PolyWrite) -> Option<Evidence> {
         let reader = (read.txn, read.place);
+        // An earlier writer must be done by `since`, so that is where its edge ends.
         let overwrites = (seen.since, seen.place);
         let (seen, other) = ((seen.txn, seen.place), (other.txn, other.place));
         // If `seen` precedes `other`, so does the reader. If `other` precedes the reader, it also
@@ -230,6 +239,7 @@ impl<'a> CycleFinder<'a> {
         let path = if from == to {
             Vec::new()
         } else {
+            // The last argument limits the search to the first edges of the graph; this allows all.
             self.graph.shortest_path(from, to, u32::MAX)?
         };
         let label = |at: u32| self.graph.edges[at as usize].label;

@@ -12,8 +12,11 @@
 //! says which if the versions were read, and otherwise the solver decides. Other levels do not care
 //! about the order of writes that are never read.
 //!
-//! If updates may be lost (prefix), writers of the same key may overlap: one only writes after the
-//! other.
+//! The level *prefix consistency* allows lost updates, so writers of the same key may overlap
+//! there: one only writes after the other.
+//!
+//! A *polygraph* is the dependency graph, with the reads and writes that an order must also
+//! explain. A write's `since` is the vertex from which no other transaction may write its key.
 
 use super::super::graph::{Edge, NOWHERE, ON, RT, RW, TxnGraph, UW, WW};
 use super::super::level::Guarantee;
@@ -88,7 +91,8 @@ fn split_graph(graph: &TxnGraph, may_overlap: bool) -> TxnGraph {
     for vertex in 0..graph.vertices() {
         let is_between = !graph.is_transaction(vertex);
         for which in [READS, WRITES] {
-            // A transaction reads before it writes.
+            // A transaction reads before it writes. This edge has the neutral kind `ON`, and no
+            // read or write at its ends.
             if which == READS && !is_between {
                 let [reads, writes] = [READS, WRITES].map(|it| (half(vertex, it), NOWHERE));
                 edges.push(Edge::new(ON, reads, writes));
@@ -98,9 +102,13 @@ fn split_graph(graph: &TxnGraph, may_overlap: bool) -> TxnGraph {
                 // Choose the half that the edge leaves, and the half at which it arrives.
                 let (leaves, arrives) = match edge.kind {
                     RW => (READS, WRITES),
+                    // A `UW` edge assumes that no update is lost, which does not hold if writers
+                    // may overlap.
                     UW if may_overlap => continue,
                     WW if may_overlap => (WRITES, WRITES),
                     ON => (which, which),
+                    // Real time leads from a commit to a start. So it enters a junction's first
+                    // half, and goes on to reading halves.
                     RT if is_between => (READS, READS),
                     _ => (WRITES, READS),
                 };

@@ -6,8 +6,8 @@
 //! d before a". "c before a" would close a cycle, so d comes first.
 //!
 //! The solver learns from conflicts (Marques-Silva & Sakallah 1999), and a cycle is also a conflict
-//! (as in Cobra: Tan et al. 2020, §3). Decisions follow the current order, so that a good one is
-//! kept.
+//! (as in Cobra: Tan et al. 2020, §3). It keeps a topological order of the graph, and its decisions
+//! follow that order, so that a good one is kept.
 //!
 //! The time is exponential at worst, in the number of pairs that clauses mention.
 
@@ -222,6 +222,8 @@ impl SatSolver {
     }
 
     pub(super) fn bytes(&self) -> usize {
+        // A rough estimate. The factors allow for the lists that a clause or a variable has on the
+        // heap, and for spare capacity.
         let clause = size_of::<Clause>() + 4 * size_of::<u32>();
         let variable = size_of::<SatVariable>() + 8 * size_of::<Vec<u32>>();
         self.topology.bytes()
@@ -315,6 +317,7 @@ impl SatSolver {
     /// Draws all conclusions from the trail. Returns a clause that cannot hold, if there is one.
     fn propagate(&mut self) -> Option<u32> {
         while let Some(&literal) = self.trail.get(self.propagated) {
+            // If the edge would close a cycle, `way` is the rest of that cycle.
             if let Some((from, to)) = self.edge(literal)
                 && let Err(way) = self.topology.add(from, to, literal)
             {
@@ -331,6 +334,8 @@ impl SatSolver {
     /// Stores the clause that forbids a cycle.
     fn cycle_clause(&mut self, closing: Literal, from: u32, to: u32, way: &[HalfEdge]) -> u32 {
         let mut literals = vec![not(closing)];
+        // `due_to` is the literal that added an edge. The graph's own edges are `FIXED`, and have
+        // none.
         let due = way.iter().filter(|way| way.due_to != FIXED);
         literals.extend(due.map(|way| not(way.due_to)));
         let vertices = way.iter().map(|way| way.vertex).chain([from, to]).collect();

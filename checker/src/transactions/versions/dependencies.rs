@@ -1,5 +1,11 @@
 //! Derives the edges of the dependency graph from the versions of each key.
 //!
+//! A *junction* is a vertex that is no transaction, and only bundles edges. An `ON` edge leaves a
+//! junction, and continues the edge that entered it. An edge ends at a transaction and one of its
+//! reads or writes, or at `NOWHERE` if none causes it. A read is *sound* if its version is known,
+//! and is one that it could have returned. `keeps_to` says whether the order must also follow
+//! sessions or real time.
+//!
 //! For example, T1 appends 1 to a list, T2 appends 2, T3 reads `[1]`, and T4 reads `[1, 2]`:
 //!
 //! ```text
@@ -40,6 +46,8 @@ impl VersionIndex<'_> {
     /// Orders the writers of a key whose order is unknown by the time of their commits.
     fn relate_by_guess(&self, key: u32, sink: &mut EdgeSink) {
         let is_list = self.all.is_list(key);
+        // Reads show the order of a list's appends, except those that were never read. In a
+        // register, the last write of every transaction needs a place.
         let mut writers = self.writers(key, &|write| {
             if is_list {
                 !write.is_read
@@ -129,6 +137,7 @@ impl VersionIndex<'_> {
     fn relate_register(&self, key: u32, sink: &mut EdgeSink) {
         let reads = self.reads[self.reads_of(key)].iter();
         let mut reads: Vec<&KeyRead> = reads.filter(|read| read.is_sound).collect();
+        // Sort by version. Adding 1 wraps `INITIAL` round to the front.
         sort_by_u64(&mut reads, |read| u64::from(read.version.wrapping_add(1)));
         for same in reads.chunk_by(|one, other| one.version == other.version) {
             let readers: Vec<TxnOp> = same.iter().map(|read| (read.txn, read.place)).collect();
@@ -216,7 +225,8 @@ impl VersionIndex<'_> {
             sink.add(RW, op, behind);
         }
         // Unless its update may be lost, a single updater wrote the next version, and so also wrote
-        // before the others.
+        // before the others. `UW` is a write-write edge that counts only at levels that forbid lost
+        // updates.
         if let [(txn, _)] = both
             && let Ok(write) = later.binary_search_by_key(txn, |op| op.0)
         {

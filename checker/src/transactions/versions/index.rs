@@ -37,6 +37,7 @@ impl<'a> VersionIndex<'a> {
         let all = self.all;
         let writes = (0..all.txns.len() as u32).flat_map(|txn| {
             let places = all.micros_of(txn).filter(|&place| all.is_write(place));
+            // `position` stays `UNREAD` until `lists` or `registers` has examined the reads.
             places.map(move |place| {
                 let write = KeyWrite {
                     txn,
@@ -62,6 +63,8 @@ impl<'a> VersionIndex<'a> {
             }
         }
 
+        // Each key stores the index at which its writes begin. `begins` has one more entry, which
+        // marks the end of the last key.
         let key = |writes| KeyVersions {
             writes,
             ..KeyVersions::default()
@@ -94,6 +97,8 @@ impl<'a> VersionIndex<'a> {
             let key = all.micros[place as usize].key;
             let seen = match all.does(place) {
                 MicroEffect::Writes(value) => {
+                    // In a register, a write of nil means the initial value. An element of a list
+                    // is taken as it is.
                     let value = if all.is_list(key) {
                         value
                     } else {
@@ -110,6 +115,7 @@ impl<'a> VersionIndex<'a> {
             let mine = own.entry(key).or_default();
             let is_consistent = match self.view_of_others(key, place, seen, &mine.written) {
                 ReadView::Others { length } => {
+                    // `lists` and `registers` fill in `version` and `is_sound` later.
                     let read = KeyRead {
                         txn,
                         place,
@@ -170,7 +176,8 @@ impl<'a> VersionIndex<'a> {
             return true;
         };
 
-        // After a read of another key, even the same result matters: more may be visible by now.
+        // Keep a repeated read if a read of another key came in between. That read may have made
+        // another transaction visible, whose write to this key the repeated read must then see.
         if reads
             .last()
             .is_some_and(|last| !self.is_same_read(last, &read))
@@ -197,6 +204,7 @@ impl<'a> VersionIndex<'a> {
     fn report_internal(&mut self, txn: u32, place: u32, has_written: bool) {
         let all = self.all;
         self.findings.add(Anomaly::Internal, &[txn], &|| {
+            // A micro-operation is always shown as a list, `["r", key, value]`.
             let tribunal_histories::Value::List(micro) = all.shown(place) else {
                 return String::new();
             };

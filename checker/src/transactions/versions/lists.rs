@@ -29,6 +29,8 @@ impl VersionIndex<'_> {
         }
 
         self.find_forks(&longest, &by_value);
+        // If reads contradict each other (`is_broken`), `order` does not fit all of them, so their
+        // versions are unknown.
         if !self.is_broken {
             self.assign_versions(key, &order);
         }
@@ -73,17 +75,21 @@ impl VersionIndex<'_> {
             let mut read = self.reads[at];
             let ends_with = (read.length as usize).checked_sub(1);
             read.version = ends_with.map_or(INITIAL, |at| order[at]);
+            // Only a reader that also appends to the list can have seen an append of its own.
             let mine = if read.updates {
                 self.own_write_seen(&read)
             } else {
                 None
             };
+            // The read is sound unless it saw an append that its own transaction made only later.
             read.is_sound = self.check_read(&read, mine);
             self.reads[at] = read;
         }
     }
 
     /// Returns an append of the reader's own transaction that the read saw before it was made.
+    /// `read.length` excludes the transaction's earlier appends, so any of its own within that
+    /// length must be a later one.
     fn own_write_seen(&self, read: &KeyRead) -> Option<u32> {
         let range = self.writes_of(read.key);
         let writes = &self.writes[range.clone()];
@@ -125,6 +131,8 @@ impl VersionIndex<'_> {
             }
 
             // A transaction's appends must appear in their order. Most append only once to a key.
+            // `ordinal` counts the transaction's earlier appends to the key, and `is_final` marks
+            // its last.
             if write.ordinal == 0 && write.is_final {
                 continue;
             }

@@ -21,7 +21,8 @@ enum ReadVersion {
 impl VersionIndex<'_> {
     /// Finds the version that each read of a register returned.
     pub(super) fn find_versions(&mut self, key: u32) {
-        // The writes of the same value form a linked list, from the last to the first.
+        // The writes of the same value form a linked list, from the last to the first. A register
+        // has no other use for `position`, so that holds the link, and `UNREAD` ends the list.
         let range = self.writes_of(key);
         let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
         for number in range {
@@ -50,7 +51,8 @@ impl VersionIndex<'_> {
         }
     }
 
-    /// Reports the anomalies of a read whose version is known, and returns true if it is sound.
+    /// Reports the anomalies of a read whose version is known. Returns true if it is *sound*: it
+    /// returned the initial value, or a value that another transaction wrote.
     fn check_version(&mut self, read: &KeyRead, value: Atom) -> bool {
         // `INITIAL` also stands for a value that no transaction wrote.
         if read.version == INITIAL {
@@ -65,6 +67,8 @@ impl VersionIndex<'_> {
         if self.has_fate(TxnOutcome::Aborted, write.txn) {
             self.report_aborted(read.key, read.txn, read.version);
         }
+        // A read of the transaction's own earlier write is not indexed. So if the write is its own,
+        // the read saw it before it was made.
         let mine = if write.txn == read.txn {
             Some(read.version)
         } else {

@@ -6,7 +6,7 @@ use std::ops::Range;
 use super::{KeyRead, VersionIndex};
 use crate::sort::bucket_sort;
 
-/// A key, and the number of a transaction's last write to it.
+/// A key, and the index in `VersionIndex::writes` of a transaction's last write to it.
 pub(super) type FinalWrite = (u32, u32);
 
 /// Items of all transactions. Those of one transaction are in the order of their keys.
@@ -27,7 +27,8 @@ impl<T> ByTxn<T> {
     }
 }
 
-/// Groups the sound reads of the transactions in the scope.
+/// Groups the sound reads of the transactions that are to be checked, which `in_scope` marks. A
+/// read is *sound* if its version is known, and is one that it could have returned.
 pub(super) fn reads(versions: &VersionIndex<'_>, in_scope: &[bool]) -> ByTxn<KeyRead> {
     let reads = versions.reads.iter();
     let reads = reads.filter(|read| read.is_sound && in_scope[read.txn as usize]);

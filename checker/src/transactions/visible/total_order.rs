@@ -1,8 +1,9 @@
-//! Guesses a total order of the transactions that agrees with all known edges.
+//! Guesses a total order of the transactions that agrees with all known edges. The check of
+//! visibility uses it to decide whether a read missed a newer write.
 //!
 //! Most stores write their registers in the order of the history. If the guess has no other write
-//! between a read and its version, that read needs no further check. So only the few reads that are
-//! late in the guess cost anything.
+//! between a read and its version, that read needs no further check. So only the few reads that the
+//! guess puts after a newer write cost anything.
 
 use tribunal_histories::transactions::Transactions;
 
@@ -16,8 +17,9 @@ pub(super) struct TotalOrder {
     pub(super) vertices: Vec<u32>,
     /// By vertex, its position in the order.
     places: Vec<u32>,
-    /// All writes, key by key, as `(position in the order, number)`. Only the last write of a
-    /// transaction that took effect has a position; the others have `NOWHERE`, and sort last.
+    /// All writes, key by key, as `(position in the order, index in versions.writes)`. Only the
+    /// last write of a transaction that took effect has a position; the others have `NOWHERE`, and
+    /// sort last.
     writes: Vec<(u32, u32)>,
     /// By key, the first position of a transaction with an append that no transaction read.
     unread: Vec<u32>,
@@ -25,7 +27,8 @@ pub(super) struct TotalOrder {
 
 impl TotalOrder {
     /// Guesses an order that agrees with the edges of the kinds `along`; `None` if they have a
-    /// cycle.
+    /// cycle. The first of the `graphs` has the known dependencies, and the second has the order of
+    /// writes that was inferred so far.
     pub(super) fn new(
         versions: &VersionIndex<'_>,
         graphs: [&BareGraph; 2],

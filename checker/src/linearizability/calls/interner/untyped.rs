@@ -1,4 +1,7 @@
 //! The parts of the call interner that need only numbers, and so are compiled only once.
+//!
+//! The call interner numbers the calls on an object for the checker of linearizability. Calls with
+//! the same arguments and response form a *class*, and share its number.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -15,7 +18,8 @@ pub(super) fn map_cached(numbers: &[u32], name: &mut dyn FnMut(u32) -> u32) -> V
 }
 
 /// Indexes the elements that each class of calls concerns. Returns `None` if that is unknown for
-/// some class, or if `limiter` stops.
+/// some class, or if `limiter` stops. `lists_all` is true if responses list all elements, as the
+/// reads of a set do.
 pub(super) fn index_elements(
     classes: usize,
     lists_all: bool,

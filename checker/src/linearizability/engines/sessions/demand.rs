@@ -1,5 +1,8 @@
 //! Tracks which unplaced calls need each state of a register, and which can supply it. The search
 //! in `sessions` uses this to avoid overwriting a value that is still needed.
+//!
+//! A call is *unplaced* until the search has put it into its order. A call *leaves* the state that
+//! the register has after it.
 
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
 use crate::specification::Effect;
@@ -76,8 +79,8 @@ impl Demand {
         self.needers.left(state, is_placed).map(|it| it.call)
     }
 
-    /// Finds a call other than `leaving` that needs this state, and ends before any call can
-    /// restore it.
+    /// Finds a call that needs this state, and ends before any call can write it again. `leaving`
+    /// is the call that is about to replace the state, and does not count.
     pub(super) fn find_stranded(
         &mut self,
         state: StateId,
@@ -118,7 +121,8 @@ impl Demand {
         in_time.next().is_none().then_some(first.call)
     }
 
-    /// Marks a placed call as unplaced again.
+    /// Rewinds the look-ups after the search has taken a call out of its order, so that they find
+    /// the call again.
     pub(super) fn restore(&mut self, object: &Object, call: Call) {
         let effect = object.effect(call.class);
         if let Some(state) = effect.needs() {

@@ -1,8 +1,10 @@
-//! The extra rules of the `sessions` search for calls on several keys.
+//! The extra rules for one order of the calls on several keys. The search in `sessions` builds that
+//! order by *placing* one call after another, each after its predecessor in its session.
 //!
-//! Each key has an order already, which is its *guide*. But two guides may need two sessions to take their
-//! turns of one tick in opposite orders. So the search follows the guides where it can, and tries other
-//! calls where they wait for each other.
+//! Each key was checked by itself first, and the order found for it is its *guide*. But the guides
+//! may contradict each other where a coarse clock gave several calls the same time, a *tick*: one
+//! key may need a session to act before another, and a second key the reverse. So the search
+//! follows the guides where it can, and tries other calls where they wait for each other.
 //!
 //! A register keeps its value until all calls that depend on it are placed, as if it were locked. A
 //! write is undone at once if those calls wait, through any keys, for a call that the lock holds
@@ -35,10 +37,12 @@ impl JointCalls {
 }
 
 impl SessionSearch {
-    /// Returns the call to try for a ready `call`. The first pass follows the guide, whose next
-    /// call may have an unknown outcome. The second pass tries `call` itself, out of its turn.
+    /// Returns the call to try for a ready `call`. The search goes through the ready calls twice.
+    /// The first pass follows the guide, whose next call may have an unknown outcome. The second
+    /// pass tries `call` itself, out of its turn.
     pub(super) fn guided_move(&self, call: u32, is_first_pass: bool) -> Option<u32> {
         if !is_first_pass {
+            // A call that awaits nothing in its guide was tried in the first pass.
             return self.awaited_in_guide(call).map(|_| call);
         }
 
@@ -51,6 +55,8 @@ impl SessionSearch {
             }
             first = earlier;
         }
+        // The call must have been invoked by now, and must not wait for its predecessor in its
+        // session.
         (first < self.now.begun && self.is_free(first)).then_some(first)
     }
 
@@ -83,6 +89,7 @@ impl SessionSearch {
         // Calls that begin after the write has ended cannot have come before it.
         let horizon = self.call(write).completed;
         dependents.retain(|it| self.call(*it).invoked <= horizon);
+        // Each dependent also waits for the previous call of its session.
         awaited.extend(dependents.iter().map(|it| self.all.previous[*it as usize]));
 
         // Follow the calls that the dependents wait for. Reaching one that must change the locked
@@ -121,6 +128,8 @@ impl SessionSearch {
 
         let needed = self.effect(call).needs();
         let completed = self.call(call).completed;
+        // If the call needs another state, and only one call can write that in time, it waits for
+        // that call. `demand` indexes the calls that need or write each state.
         if let Some(state) = needed.filter(|it| *it != self.keys[key].state)
             && let Some(demand) = &mut self.keys[key].demand
         {

@@ -7,6 +7,9 @@
 //! with the same accounts and amount are of one *kind*. This search decides for one kind after
 //! another how many to take. It goes on only while the remaining kinds can still make up the
 //! difference in every account.
+//!
+//! A *move* of the bank's search adds such a set to its order. A transfer has no *place* until
+//! then.
 
 use super::{BankEvents, BankState, Effort, Money, Transfer};
 use crate::heap_size;
@@ -26,7 +29,7 @@ pub(super) enum Outcomes {
 #[derive(Clone, Copy)]
 pub(super) struct Supply {
     pub(super) kind: usize,
-    /// The number of these transfers that succeed.
+    /// The number of these transfers that are open now, and will complete successfully.
     pub(super) open: usize,
     /// The number of these transfers whose outcome is unknown.
     unknown: usize,
@@ -118,8 +121,9 @@ struct ChangeBounds {
 pub(super) struct SubsetSearch<'a> {
     kinds: &'a [Transfer],
     supply: &'a [Supply],
-    /// The limits of the search. With an effort, each set must have a transfer of unknown outcome.
-    /// Without one, no set has any.
+    /// The limits of the search. They are only needed for transfers of unknown outcome, which the
+    /// caller tries in a separate search. So with limits, each set must have such a transfer, and
+    /// without them, no set has any.
     effort: Option<Effort>,
     /// By account, the change that is still missing.
     wanted: Vec<Money>,
