@@ -1,5 +1,8 @@
 //! Works out which nodes are *away*: down, or cut off from the main group. This follows from the
 //! links, however a step has named them.
+//!
+//! The player of scripts and their dry run (`outline`) both use this, so that a step such as
+//! `old = leader` chooses among the nodes that are not away.
 
 use std::collections::BTreeSet;
 
@@ -34,6 +37,8 @@ impl Topology {
         }
         self.cut.extend(cut);
 
+        // A fault that lists its links counts as targeting the first end of each: `partition n1 n2`
+        // targets n1.
         if fault.links.is_empty() {
             self.aimed_at.extend(hit);
         }
@@ -81,9 +86,11 @@ impl Topology {
 /// Returns the size of a group, with each service counting the same. Otherwise a large store would
 /// never be cut off from a small application.
 fn weight_of(group: &[Node]) -> usize {
+    // The stack is the list of the system's services. Without one, all nodes count the same.
     let Some(stack) = declared_stack() else {
         return group.len();
     };
+    // Only the services that keep running count, and not the jobs of the start.
     let shares = stack.lasting_services().map(|service| {
         let members = service.nodes().filter(|node| group.contains(node));
         SERVICE_WEIGHT * members.count() / usize::from(service.count)

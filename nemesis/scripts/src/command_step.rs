@@ -15,14 +15,18 @@ const SHELL_OPERATORS: [&str; 5] = ["|", "||", "&&", "&", "2>&1"];
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommandStep {
-    /// The nodes at which the command runs, once for each.
+    /// The nodes at which the command runs, once for each: `all`, or names, nodes and services with
+    /// commas.
     pub nodes: String,
     pub program: StepProgram,
     /// The expected output. Without an expectation, the command must exit with 0.
     pub expectation: Option<Expectation>,
     /// The time for which the command is retried until it succeeds.
     pub within: Option<Duration>,
+    /// True if the round counts even if the command fails.
     pub is_optional: bool,
+    /// True if the script continues while the command runs. The command is killed at the end of the
+    /// round.
     pub is_background: bool,
 }
 
@@ -120,8 +124,8 @@ fn check_words(command: &[String]) -> Result<(), String> {
     let mut operator = command
         .iter()
         .find(|it| SHELL_OPERATORS.contains(&it.as_str()));
-    // Take `>` for a redirection only before a final file name: Redis takes `>` as its last
-    // arguments.
+    // Take `>` for a redirection only before a final file name. A Redis command can end in `>` or
+    // in `> >`, as `XREADGROUP` does, and neither is a redirection.
     if let [.., word, file] = command
         && [">", ">>", "<"].contains(&word.as_str())
         && word != file

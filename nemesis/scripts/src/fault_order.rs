@@ -1,5 +1,9 @@
 //! The arguments of `tribunal fault`, and their conversion to a `ScheduledFault`. The fault steps
 //! of scripts use the same words.
+//!
+//! An *order* is such a request for a fault, as in `partition n1 n2 --for 2s`. Here n1 is the
+//! `target`, and n2 is the `peer`, the other end. The options `to` and `times` limit a fault on
+//! responses: to the requests that contain a text, and to a number of responses.
 
 use std::time::Duration;
 
@@ -105,7 +109,8 @@ impl FaultOrder {
             file: self.file.clone(),
             damage: self.damage,
             main_process: self.is_main_only,
-            // The power fails at once, and a replay must not wait for a sync either.
+            // Sync 0 cuts the power at once. Without this value, a replay of the recorded fault
+            // would wait for the node's next sync.
             sync: (kind == FaultKind::PowerLoss).then_some(0),
             ..ScheduledFault::new(kind, Duration::ZERO, Duration::ZERO, Targets::All)
         };
@@ -120,6 +125,7 @@ impl FaultOrder {
         let (kind, target) = (fault.fault, self.target.as_deref().unwrap_or_default());
         match &self.peer {
             None => fault.targets = parse_targets(target)?,
+            // A system without named services has no connections between services to hit.
             Some(_) if kind.is_on_clients() && declared_stack().is_none() => {
                 return Err(format!(
                     "a {kind} has two ends only between services; name one node for the links to its \
@@ -156,8 +162,8 @@ impl FaultOrder {
     }
 }
 
-/// Parses a kind of fault. For the other words that the pytest plugin uses, the error suggests
-/// ours.
+/// Parses a kind of fault. Tribunal's plugin for pytest also has the words `cut` and `isolate`. For
+/// those, the error suggests the kind that is meant.
 pub fn parse_kind(word: &str) -> Result<FaultKind, String> {
     word.parse().map_err(|mut error: UnknownWord| {
         error.nearest = match word {
@@ -171,6 +177,8 @@ pub fn parse_kind(word: &str) -> Result<FaultKind, String> {
 
 /// Parses targets as in a schedule's `targets`, with commas in place of its list.
 pub(crate) fn parse_targets(word: &str) -> Result<Targets, String> {
+    // These targets are a string in a schedule, not a list: `all`, `rolling` (each node in turn),
+    // `leader`, `db.leader` and `app->db`.
     let is_one_word = ["all", "rolling"].contains(&word)
         || word.parse::<Role>().is_ok()
         || word.contains('.')

@@ -1,8 +1,9 @@
 //! The step that starts a fault. It takes the arguments of `tribunal fault`, and some that only a
-//! script can have.
+//! script can have. A *script* is the list of steps of a scenario.
 //!
 //! A *timed* fault starts at its `--at`. A *held* fault has no `--for`, and lasts until a later
-//! step heals it.
+//! step heals it. With `--or-rarest`, a trigger point may use the node's rarest files if the files
+//! of `--file` never get their call.
 
 use std::fmt;
 use std::time::Duration;
@@ -34,14 +35,18 @@ pub struct FaultStep {
     /// adds a temporary file.
     #[arg(long = "or-rarest", requires_all = ["after", "file"], conflicts_with = "at")]
     pub can_change_file: bool,
+    // The file call that must come before the trigger point of `--after`.
     #[arg(long, value_parser = parse_precursor)]
     since: Option<Precursor>,
+    // The number of the sync at which a power loss happens, counted from the start of the fault.
     #[arg(long, requires = "lasts")]
     sync: Option<u64>,
+    // True if the clients pause first, so that the last acknowledged write is known.
     #[arg(long)]
     pub(crate) quiet: bool,
     #[arg(long)]
     crash: Option<CrashChoice>,
+    // The time between the crash of the first target and the kill of the others.
     #[arg(long, value_parser = parse_time, requires = "crash")]
     lag: Option<Duration>,
     /// Each has two names or nodes, with a comma.
@@ -86,6 +91,7 @@ impl FaultStep {
     pub fn held(fault: &ScheduledFault) -> FaultStep {
         let mut step = FaultStep::timed(fault);
         step.at = None;
+        // `--sync` requires `--for`, which a held fault lacks.
         step.sync = None;
         step.order.lasts = None;
         step
@@ -131,7 +137,8 @@ impl FaultStep {
         Ok(links)
     }
 
-    /// Returns the validated fault. The names of a round must already be replaced by nodes.
+    /// Returns the validated fault. Names that earlier steps have bound, such as `old` after
+    /// `old = leader`, must already be replaced by nodes.
     pub(crate) fn to_fault(&self, nodes: Node) -> Result<ScheduledFault, String> {
         let mut fault = self.order.to_fault(&self.checked_links()?, nodes)?;
         fault.at = self.at.unwrap_or_default();
@@ -145,7 +152,9 @@ impl FaultStep {
             lag: self.lag.unwrap_or_default(),
         });
 
-        // At a trigger point, the power fails within a call, and may tear it.
+        // `FaultOrder` has set `sync` to 0, which cuts the power at once. An explicit `--sync`
+        // replaces that. A fault with a trigger point and a length gets `None`, so that the power
+        // fails within the awaited call, and may tear it.
         if self.sync.is_some() || self.after.is_some() && !self.is_held() {
             fault.sync = self.sync;
         }

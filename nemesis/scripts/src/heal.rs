@@ -1,7 +1,9 @@
 //! Finds the faults that a `heal` or a `start` step ends: those that were started with the same
 //! target words, or else those on the same nodes.
 //!
-//! A *held* fault is one that lasts until such a step.
+//! A *held* fault is one that lasts until such a step. A target word can be a node, a service, a
+//! role such as `leader`, or a name that an earlier step has bound, such as `old` after
+//! `old = leader`.
 
 use std::fmt;
 
@@ -82,6 +84,7 @@ impl FaultFilter {
         // First match by words. Words that match no fault may still mean its nodes, its kind or
         // `all`.
         let mut healed = Vec::from_iter(held.iter().filter(|it| self.selects(it.step)));
+        // The filter's words that the faults found so far do not account for.
         let other_words = self.words_beyond(&Vec::from_iter(healed.iter().map(|it| it.step)));
         let nodes = Vec::from_iter(
             self.words()
@@ -89,7 +92,11 @@ impl FaultFilter {
         );
 
         for part in held.iter().filter(|it| self.has_kind_of(it.step)) {
+            // True if the fault may be matched by its nodes: a word is still unaccounted for, or
+            // the filter lists one of the fault's targets.
             let is_meant = !other_words.is_empty() || self.shares_word_with(part.step);
+            // True for `heal all`, and for a kind as in `heal pause`. If that word also names
+            // nodes, it means the nodes.
             let is_named = other_words == ["all"]
                 || other_words == [part.step.kind().name()] && nodes.is_empty();
             if is_named || is_meant && part.is_within(&nodes) {
@@ -97,6 +104,7 @@ impl FaultFilter {
             }
         }
 
+        // Each remaining word must have matched: all its nodes, or a fault of its kind.
         let has_all = other_words.iter().all(|word| match names.nodes(word) {
             _ if *word == "all" => true,
             Ok(nodes) => nodes
@@ -230,7 +238,8 @@ pub(crate) fn split_for_heals(
     position: usize,
     node_count: Node,
 ) -> Vec<ScheduledFault> {
-    // Other faults share a trigger or a side of a partition, so they cannot be split.
+    // Other faults share a trigger or a side of a partition, so they cannot be split. The nodes of
+    // a `--quiet` fault share the pause of the clients that comes before it.
     let is_node_by_node = ENDING_KINDS.contains(&fault.fault) || fault.fault == FaultKind::Pause;
     let can_split = is_node_by_node && fault.after.is_none() && !fault.quiet;
 
@@ -268,6 +277,8 @@ fn may_end_in_parts(steps: &[Step], position: usize) -> bool {
                 .map(|(_, it)| it),
         );
         let mut other_words = filter.words_beyond(&ended).into_iter();
+        // A word that matches no fault's target, and is neither `all` nor a kind, must stand for
+        // nodes. They are not known yet, so they may be some of this fault's nodes.
         let goes_by_nodes = other_words.any(|word| word != "all" && parse_kind(word).is_err());
         let own = held.iter().find(|(index, _)| *index == position);
         if own.is_some_and(|(_, fault)| goes_by_nodes || filter.shares_word_with(fault)) {

@@ -12,6 +12,7 @@ pub(crate) use self::round_names::RoundNames;
 use crate::fault_order::{parse_nodes, parse_targets};
 use crate::step::write_option;
 
+/// The error for a malformed naming. It lists only the most common choices.
 const EXPECTED: &str = "expected `leader`, `follower`, `leader or any`, `any`, `any 2`, `all` or nodes after `=`, \
                         and then at most `of SERVICE` and `except a,b`";
 
@@ -22,7 +23,9 @@ pub struct Naming {
     pub choice: NodeChoice,
     /// True if any node will do when none has the role at this moment.
     pub or_any: bool,
+    /// The list after `of`, to choose from: names, nodes and services, with commas.
     pub among: Option<String>,
+    /// The list after `except`, in the same form.
     pub except: Option<String>,
 }
 
@@ -160,7 +163,8 @@ pub(crate) fn is_taken(word: &str) -> bool {
     parse_targets(word).is_ok()
 }
 
-/// Returns the placeholders of a named node, each with its full text, such as `{address@old}`.
+/// Returns the placeholders of a named node, each with its full text, such as `{address@old}`. A
+/// command or a `start` step uses them to refer to the node, and they are filled in when it runs.
 pub(crate) fn placeholders_of(name: &str) -> impl Iterator<Item = (&'static str, String)> {
     let all = ["address"].into_iter().chain(NODE_PLACEHOLDERS);
     all.map(move |placeholder| (placeholder, format!("{{{placeholder}@{name}}}")))

@@ -1,9 +1,12 @@
 //! Dry-runs a script without a cluster, to find its mistakes and everything that it needs from a
 //! system.
 //!
-//! The nodes that the names will get are not known yet. Here names get different nodes where they
-//! can, which is the worst case for a contract. A node is *away* if it is down, paused or cut off.
-//! A *held* fault lasts until a later step heals it.
+//! A step such as `old = leader` gives a name to nodes, which are known only in a real round. Here
+//! names get different nodes where they can, which is the worst case for a contract. A *role* is a
+//! word such as `leader` that a step uses without naming it first.
+//!
+//! A node is *away* if it is down, paused or cut off. A *held* fault lasts until a later step heals
+//! it. A *timed* fault starts at its `--at`.
 
 use std::time::Duration;
 
@@ -160,12 +163,17 @@ impl<'a> DryRun<'a> {
 
         let mut leader = None;
         if naming.choice.needs_leader() {
+            // Reuse the node that was assumed to lead. Only a choice of the leader needs that node
+            // to be among the candidates.
             let known = self
                 .leader
                 .filter(|it| nodes.contains(it) || naming.choice != NodeChoice::Leader);
+            // Otherwise assume that one candidate leads. The dry run is always in turn 0.
             leader = known.or_else(|| self.names.pick(nodes.clone(), 1, 0).pop());
             self.leader = leader;
+            // Any candidate identifies the service that must report its leader.
             self.outline.leaders.push((position, nodes[0]));
+            // `leader or any` takes any node if none leads, so it does not wait for a leader.
             if !naming.or_any {
                 self.note_needed_wait();
             }
@@ -187,6 +195,7 @@ impl<'a> DryRun<'a> {
         if fault.fault.claims_nodes() && step.at.is_none() {
             self.require_started(&planned_nodes(&fault, self.node_count))?;
         }
+        // A `--quiet` fault begins with a last write by the clients.
         if fault.quiet {
             self.require_load()?;
         }
@@ -194,6 +203,7 @@ impl<'a> DryRun<'a> {
         // A later step may free the nodes of a timed fault. Slow links or a wrong clock leave a node free.
         let is_in_the_way = |(_, other): &&(usize, ScheduledFault)| {
             let leaves_node_free = other.fault.treats_traffic() || other.fault == FaultKind::Clock;
+            // Only one upgrade may be in place at a time, even on different nodes.
             let are_upgrades = [fault.fault, other.fault] == [FaultKind::Upgrade; 2];
             step.at.is_none()
                 && !(leaves_node_free && fault.fault.info().takes_nodes_away)
@@ -215,6 +225,7 @@ impl<'a> DryRun<'a> {
                 fault.lasts *= self.steps.len() as u32;
             }
         }
+        // If later steps heal the nodes separately, the fault becomes one part for each node.
         for part in split_for_heals(fault, self.steps, position, self.node_count) {
             if step.is_held() {
                 self.held.push(HeldPart {
@@ -315,11 +326,13 @@ impl<'a> DryRun<'a> {
         if wait.condition == Condition::Effect {
             self.find_latest(position, &FaultFilter::default())?;
             let (_, mut latest) = self.outline.faults[self.outline.faults.len() - 1].clone();
+            // `--escalate` starts the fault again with another strength, which must be valid too.
             latest.strength = wait.escalate.or(latest.strength);
             latest.checked(self.node_count.into())?;
         }
         if wait.condition == Condition::Survivors {
             let has_timed = self.steps[..position].iter().any(Step::is_timed);
+            // This fails if any node has not been started yet.
             self.require_started(&self.unstarted)?;
             let ([HeldPart { index, step, .. }], false) = (&self.held[..], has_timed) else {
                 return Err("expected exactly one fault in place, and none with --at".to_owned());

@@ -13,7 +13,8 @@
 //!   write scripts. The player sees the cluster through the trait `Stage`, so its tests need no
 //!   processes.
 //! - A step does what it says, or it *misses* and its round does not count. No other node replaces
-//!   a target, and `absence` derives the unreachable nodes from processes and links.
+//!   a target, and the module `crate::absence` derives the unreachable nodes from processes and
+//!   links.
 
 mod faults;
 mod operator;
@@ -41,7 +42,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// for each node.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The order in which `any` chooses nodes. Each turn begins one place later in it.
+/// The order in which `any` chooses nodes. The choice begins at the index `turn`, which the caller
+/// raises from round to round, so that different nodes are chosen.
 pub struct NodeOrder {
     pub nodes: Vec<Node>,
     pub turn: usize,
@@ -63,7 +65,8 @@ struct Round<'a, S: Stage> {
     skipped: Vec<HeldPart<'a>>,
     background: Vec<BackgroundCommand>,
     unstarted: Vec<Node>,
-    /// The last leader that a step found before the latest action.
+    /// The last leader that a step found before the latest action. An *action* is a fault, a heal,
+    /// a start or a command.
     former_leader: Option<Node>,
     /// The last leader that a step has found so far.
     leader: Option<Node>,
@@ -108,6 +111,7 @@ pub async fn play(
     round.load_pause = None;
 
     let healed = round.heal_all().await;
+    // Stop the background commands, unless that was done above.
     let result = taken.and(background).and(round.end_background().await);
     if let Some(unmet) = round.unmet.take()
         && result.is_ok()
@@ -156,7 +160,8 @@ fn miss_may_be_violation(step: &Step) -> bool {
 
 impl<'a, S: Stage> Round<'a, S> {
     async fn take_steps(&mut self) -> Result<(), MissedStep> {
-        // Timed faults start together, because each may be late only until the next one is due.
+        // Consecutive timed faults (`--at`) are started as one group. A fault that is late is given
+        // up when the next one is due, so the nemesis must know them all.
         let groups = self.steps.chunk_by(|a, b| a.is_timed() && b.is_timed());
 
         let mut position = 0;
@@ -185,6 +190,8 @@ impl<'a, S: Stage> Round<'a, S> {
     /// Takes a step or a group of timed faults, with the roles that they mention bound only
     /// meanwhile.
     async fn take_with_roles(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
+        // An action may cause a log line before it returns. Start watching now for the lines that
+        // the following `await log` steps expect.
         if position == 0 || group[0].is_action() {
             self.watch_logs_from(position + group.len() - 1);
         }

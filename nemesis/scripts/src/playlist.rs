@@ -1,4 +1,8 @@
-//! The scripts of a run, and how often each is played.
+//! The scripts of a run, and how often each is played. A *script* is the list of steps of a
+//! scenario, and a *playlist* is the list of a run's scripts.
+//!
+//! A *wait* is an `await` step. It is *met* if its condition holds in time. Otherwise the round
+//! *misses* it, and does not count.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -20,15 +24,15 @@ pub struct Script {
     pub rounds: u32,
     /// True if a round that misses a wait is not repeated, and does not affect the verdict.
     pub is_optional: bool,
-    /// True if no request follows a round, because a request could wake up a queue that has lost
-    /// its last jobs.
+    /// True if the clients send nothing after a round. Some job queues look for abandoned jobs only
+    /// when a new job arrives, so a further request could hide the loss of the last jobs.
     pub is_quiet: bool,
     /// True if a seed chose the script's nodes, so that a replay may hit the nodes with the same
     /// roles instead.
     pub has_drawn_nodes: bool,
     /// True if each round is a separate run, on new nodes.
     pub is_fresh: bool,
-    /// The nodes that are down until a `start` step. Only new nodes can be.
+    /// The nodes that are down until a `start` step. This needs nodes that have never run.
     pub down: Vec<Node>,
     pub steps: Vec<Step>,
 }
@@ -85,14 +89,15 @@ impl Script {
         self.steps.iter().any(Step::is_action)
     }
 
-    /// Returns whether a round may leave changes for later rounds that only the script's author
-    /// knows.
+    /// Returns whether a round may leave changes for later rounds that no heal undoes. A user's
+    /// command may do so, and so may a start with another command. Such steps are called *opaque*.
     pub fn leaves_changes(&self) -> bool {
         !self.is_fresh && self.steps.iter().any(Step::is_opaque)
     }
 
-    /// Returns whether, after a first round that missed this step, a second round could fail an
-    /// `expect` only because of the first round's commands.
+    /// Returns whether a round that missed the step at `position` must not be repeated. Its
+    /// commands may have changed the nodes, so that an `expect` could fail in a second round
+    /// without any bug. The caller then gives the script up.
     pub fn is_spoilt_by_miss(&self, position: usize) -> bool {
         // A fault may turn out to have had no effect only after all steps were taken.
         let taken = match self.steps[position] {
@@ -102,6 +107,8 @@ impl Script {
         let has_changed = taken
             .iter()
             .any(|it| it.is_opaque() && !it.is_expectation());
+        // A fresh script gets new nodes, an optional one is not repeated after a miss, and one with
+        // several rounds is written to be repeated.
         !self.is_fresh
             && !self.is_optional
             && self.rounds == 1

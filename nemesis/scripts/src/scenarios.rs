@@ -1,8 +1,9 @@
 //! The scenarios of a run: faults with a goal that the harness observes, as in etcd's robustness tests.
 //!
 //! A scenario turns the [`Layout`] of a system into [`Attempt`]s, each of which tries it at one
-//! place. In each of its turns, an attempt writes the steps of a script with a [`ScriptWriter`].
-//! Nothing here does I/O.
+//! *place*: a service, or the connections to one. An attempt has one or more *turns*. In each, it
+//! writes the steps of one round with a [`ScriptWriter`]. A *pass* takes the turns of all attempts
+//! once. Nothing here does I/O.
 //!
 //! | module | holds |
 //! |---|---|
@@ -55,9 +56,10 @@ pub const SCRIPTED_KINDS: [FaultKind; 8] = [
     FaultKind::ClientCut,
 ];
 
-/// The name of the scenario for a schedule's `faults`.
+/// The name of the scenario that plays the timed faults of a schedule, its key `faults`.
 pub const RANDOM: &str = "random";
-/// The name of the scenario for a schedule's `last`.
+/// The name of the scenario that plays a schedule's key `last`: a final fault, under which the
+/// remaining nodes must serve.
 pub const MINORITY_DOWN: &str = "minority-down";
 
 /// The scenario to which a soak gives separate runs.
@@ -74,7 +76,8 @@ pub struct Scenario {
     pub name: &'static str,
     pub attempts: PlanAttempts,
     pub essential: Option<Essential>,
-    /// True if a turn hits all services at once, so that they share one tally.
+    /// True if a turn hits all services at once, so that the report counts its turns once, and not
+    /// for each service.
     pub is_of_all_services: bool,
     /// Returns whether a report mentions the scenario. Some exist only for one workload, or for
     /// built-in systems.

@@ -1,5 +1,5 @@
-//! A step of a script: it names some nodes, starts a fault, heals one, waits, runs a command, starts a
-//! node, or switches the load.
+//! A step of a script: it names some nodes, starts a fault, heals one, waits, runs a command,
+//! starts a node, or switches the load. A *script* is the list of steps of a scenario.
 
 use std::fmt;
 use std::str::FromStr;
@@ -44,7 +44,8 @@ pub enum Step {
     Sleep(Duration),
     /// Sleeps for this percentage of the age of a fault, so that the time fits any system.
     SleepShare(u8, FaultFilter),
-    /// Sleeps until the latest fault has this age.
+    /// Sleeps until the latest fault has this age, so that the fault stays in place for at least
+    /// that long.
     Hold(Duration),
     /// Holds the clients back until [`Step::LoadOn`], or the end of the round.
     LoadOff,
@@ -89,6 +90,8 @@ impl Step {
     /// undo it.
     pub fn is_opaque(&self) -> bool {
         match self {
+            // A `maintenance` step has no words. Its command comes from the manifest, not from the
+            // script.
             Step::Command(command) => !command.words().is_empty(),
             Step::Start(start) => start.has_other_command(),
             _ => false,

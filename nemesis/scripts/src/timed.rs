@@ -1,4 +1,5 @@
-//! Turns a timed schedule of faults into scripts, and divides it into parts that become rounds.
+//! Turns a timed schedule of faults into scripts, and divides it into parts that become rounds. A
+//! *script* is the list of steps of a scenario.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -30,9 +31,11 @@ pub fn script_of(faults: &[ScheduledFault], from: Duration) -> Script {
     Script::drawn(RANDOM, steps)
 }
 
-/// Returns the script for the `last` fault of a schedule.
+/// Returns the script for a schedule's key `last`: a final fault that takes a minority down, under
+/// which the other nodes must serve.
 pub fn minority_down(last: &LastFault) -> Script {
     let mut fault = format!("{} {}", last.fault, last.targets);
+    // `--quiet` pauses the clients first, so that the last acknowledged write is known.
     if last.fault.has_option(FaultOption::Quiet) {
         fault += " --quiet";
     }
@@ -40,7 +43,8 @@ pub fn minority_down(last: &LastFault) -> Script {
     Script::drawn(MINORITY_DOWN, steps.into())
 }
 
-/// Divides the schedule of a file with `paced` into the scripts that it was recorded from.
+/// Divides a recorded schedule into the scripts that it was recorded from. Such a file has the key
+/// `paced`.
 pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
     split(faults, |fault, part| part.end + STEP_GAP_MAX <= fault.at)
 }
@@ -56,8 +60,9 @@ pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usiz
     })
 }
 
-/// Divides a schedule into short parts. Each lasts at least as long as the user's suite, so that faults
-/// take a fair share of the run.
+/// Divides a schedule into short parts. If the load is the user's own tests, `suite_time` is the
+/// time of one execution. Each part lasts at least that long, so that faults take a fair share of
+/// the run.
 pub fn split_evenly(faults: &[ScheduledFault], suite_time: Duration) -> Vec<Range<usize>> {
     split(faults, |fault, part| {
         let span = fault.at - part.start;
@@ -112,12 +117,14 @@ pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Scr
     let mut names = Vec::new();
     for (index, node) in nodes.into_iter().enumerate() {
         let (name, choice) = match index {
+            // Scenarios call the leader `old`, because their faults may depose it.
             0 => ("old".to_owned(), "leader".to_owned()),
             _ => (
                 format!("follower{index}"),
                 format!("any except {}", names.join(",")),
             ),
         };
+        // Give up if a service or a node already has this name.
         if is_taken(&name) {
             return None;
         }

@@ -33,10 +33,15 @@ pub struct Wait {
 /// the clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Condition {
+    /// This number of writes have been acknowledged.
     Writes(u64),
+    /// Clients have sent this number of requests to one node.
     Requests(u64),
+    /// A client's write is under way.
     OpenWrite,
+    /// Half of the requests that were open have ended.
     Responses,
+    /// An operation has succeeded.
     Success,
     /// One of the nodes gets a write from a client, or data from any side while a write is under
     /// way.

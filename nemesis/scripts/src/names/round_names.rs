@@ -1,5 +1,9 @@
 //! Resolves the names in a script's steps, such as `old` after `old = leader`, to nodes. Names are
 //! bound again in each round.
+//!
+//! A *naming* is such a step. A *role* is a word such as `leader` or `db.follower`, which a step
+//! can use without naming it first. A node is *away* if it is down, paused or cut off. The *turn*
+//! is a number that changes from round to round, so that `any` chooses different nodes.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +29,8 @@ pub(crate) struct RoundNames {
 
 impl RoundNames {
     pub fn new(steps: &[Step], node_count: Node) -> RoundNames {
+        // Count a node that a step spells out, as in `kill n2`, as used, so that `any` prefers
+        // other nodes. A service of several nodes singles out none of them.
         let listed = steps
             .iter()
             .flat_map(Step::node_words)
@@ -106,6 +112,7 @@ impl RoundNames {
 
     /// Returns the nodes from which a naming chooses. Fails if there are too few.
     pub fn candidates(&self, naming: &Naming, away: &[Node]) -> Result<Vec<Node>, String> {
+        // True if the system has several services that keep running.
         let is_composed = declared_stack().is_some_and(|it| it.lasting_services().count() > 1);
         let mut nodes = match &naming.among {
             Some(among) => self.nodes(among)?,
@@ -167,6 +174,8 @@ impl RoundNames {
         let mut words_by_node = BTreeMap::new();
         for word in list.split(',') {
             for node in self.nodes(word).unwrap_or_default() {
+                // Nodes and services may overlap, as in `db,db-1`, since the author can see that.
+                // The overlap of a name depends on the round.
                 if let Some(other) = words_by_node.insert(node, word)
                     && [other, word].iter().any(|it| self.bound.contains_key(*it))
                 {
@@ -277,8 +286,9 @@ fn find_unknown_name(text: &str) -> Option<&str> {
     })
 }
 
-/// Returns whether the nemesis resolves `leader` itself. It does so for a fault that starts later
-/// or has a shape, and it finds the successor in `transfer leader`.
+/// Returns whether the nemesis resolves `leader` itself. It does so for a fault that starts later,
+/// and for a partition with a `--shape` such as `bridge`. It also finds the successor in
+/// `transfer leader`.
 fn finds_own_leader(fault: &FaultStep) -> bool {
     let is_later = fault.at.is_some() || fault.after.is_some();
     is_later || fault.order.shape.is_some() || fault.kind() == FaultKind::Transfer

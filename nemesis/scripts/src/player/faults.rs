@@ -1,4 +1,6 @@
-//! The faults of a round, from their start to their heal.
+//! The faults of a round, from their start to their heal. The player of scripts (`Round`) calls
+//! these methods for its steps. The `Stage` is its interface to the cluster, and a `Miss` is the
+//! reason why a round does not count.
 //!
 //! A *held* fault lasts until a later step heals it. A *timed* fault starts at its `--at`. A node
 //! is *away* if it is down, paused or cut off.
@@ -21,6 +23,7 @@ const SKIPPED: usize = usize::MAX;
 
 pub(super) struct StartedFault<'a> {
     pub id: u64,
+    /// The index of the fault's step in the script.
     pub position: usize,
     pub step: &'a FaultStep,
     pub fault: ScheduledFault,
@@ -44,6 +47,7 @@ impl<'a, S: Stage> Round<'a, S> {
         }
 
         let first = self.faults.len();
+        // If later steps heal the nodes separately, the fault becomes one part for each node.
         for part in split_for_heals(fault, self.steps, position, self.node_count()) {
             let id = self.stage.start(part.clone(), step);
             self.add_fault(id, position, step, part);
@@ -64,6 +68,7 @@ impl<'a, S: Stage> Round<'a, S> {
         }
 
         self.faults[index].began = Instant::now();
+        // `step.order` holds the fault's arguments, and `lasts` is its `--for`.
         if let Some(lasts) = step.order.lasts {
             self.await_own_heal(id, step, lasts).await;
         }
@@ -89,6 +94,8 @@ impl<'a, S: Stage> Round<'a, S> {
     /// Waits up to `limit`, and returns whether a fault that may be skipped can begin.
     async fn await_turn_of(&self, fault: &ScheduledFault, limit: Option<Duration>) -> bool {
         let mut needed = planned_nodes(fault, self.node_count());
+        // A fault that claims its nodes, such as a kill, needs them running and free of other such
+        // faults. A partition does not.
         needed.retain(|_| fault.fault.claims_nodes());
 
         let is_free = |node: &Node| self.stage.is_running(*node) && !self.is_returning(*node);
@@ -167,6 +174,8 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
+    /// Lets the heal of one fault begin, without waiting for it. `heal` does this for each fault
+    /// that a step selects.
     pub(super) fn release(&mut self, index: usize) {
         self.faults[index].is_held = false;
         self.stage.release(self.faults[index].id);
@@ -296,6 +305,7 @@ impl<'a, S: Stage> Round<'a, S> {
 
     pub(super) fn latest(&self, filter: &FaultFilter) -> &StartedFault<'a> {
         let latest = self.faults.iter().rfind(|it| filter.selects(it.step));
+        // The dry run (`Outline`) has refused every script that lacks such a fault.
         latest.expect("the outline has found one")
     }
 }

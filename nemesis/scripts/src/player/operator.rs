@@ -1,4 +1,8 @@
-//! The steps that an operator would take by hand: commands, and starts of nodes.
+//! Plays the steps that an operator would take by hand: commands, and starts of nodes.
+//!
+//! The `Stage` is the player's interface to the cluster. It is *broken* once the run has found a
+//! problem. A `Miss` is the reason why a round does not count, and `Miss::Goal` means that a step
+//! did not achieve what it says.
 
 use std::time::Duration;
 
@@ -16,6 +20,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct BackgroundCommand {
     id: usize,
+    /// The index of the command's step in the script.
     position: usize,
     node: Node,
     is_optional: bool,
@@ -32,6 +37,7 @@ impl<S: Stage> Round<'_, S> {
             if step.within.is_none() {
                 self.await_return(node).await;
             }
+            // Stop after a failed `expect` or another problem, which further commands could hide.
             if self.is_decided() {
                 break;
             }
@@ -57,6 +63,8 @@ impl<S: Stage> Round<'_, S> {
     async fn await_return(&mut self, node: Node) {
         let deadline = Instant::now() + self.stage.recovery_limit();
         while Instant::now() < deadline && !self.stage.is_broken() {
+            // A node is returning after the heal of its fault, and starting after its very first
+            // start.
             if !self.is_returning(node) && !self.stage.operator().is_starting(node).await {
                 return;
             }
@@ -70,8 +78,9 @@ impl<S: Stage> Round<'_, S> {
             return Ok(());
         };
 
-        // Only a wrong output is an unmet expectation. With `--not`, a command that fails prints no
-        // pattern either, which proves nothing.
+        // Only a wrong output is an unmet expectation: the pattern is absent, or present despite
+        // `--not`. With `--not`, a command that fails prints no pattern either, which proves
+        // nothing.
         if let Some(expected) = step.expectation.clone()
             && expected.is_in(&outcome.output) == expected.is_negated
             && !self.stage.is_broken()
@@ -85,6 +94,7 @@ impl<S: Stage> Round<'_, S> {
                 outcome,
                 has_failed_try,
             });
+            // This is a possible violation, not a miss. `self.unmet` ends the round.
             return Ok(());
         }
 
@@ -146,6 +156,7 @@ impl<S: Stage> Round<'_, S> {
     /// Starts nodes and waits for their processes, but not until they are ready, which may need the
     /// next step.
     pub(super) async fn start_nodes(&mut self, step: &StartStep) -> Result<(), Miss> {
+        // Pair each node with the unhealed fault that took it down, if there is one.
         let nodes = step
             .find_nodes(&self.held_parts(), &self.unstarted, &self.names)
             .map_err(Miss::Goal)?;

@@ -1,5 +1,8 @@
 //! The interface through which the player of a script controls a cluster, its nemesis and its
-//! clients.
+//! clients. A *script* is the list of steps of a scenario, and the *player* (`play`) executes it
+//! once in each round.
+//!
+//! A *goal* here is the aim of a step, and has nothing to do with model checking.
 
 use std::fmt;
 use std::ops::Range;
@@ -20,8 +23,9 @@ use crate::wait::{Ballast, Wait};
 pub enum Miss {
     /// A step did not achieve what it says, for this reason.
     Goal(String),
-    /// The round hit the leader. Without a probe, the leader is the one node that no other
-    /// replaces, and rounds at other nodes prove nothing.
+    /// No node took over from the target, in a service that has no probe for its leader. The target
+    /// is then presumed to be the leader. Rounds that hit other nodes may succeed, but prove
+    /// nothing about a failover.
     AtLeader(String),
     /// The time of the run is over.
     NoTime,
@@ -50,7 +54,7 @@ pub trait Stage {
     async fn pause_load(&mut self) -> Result<Self::LoadPause, Miss>;
 
     /// Lets more clients change new keys through every node, about `gap` apart, until the steps
-    /// end.
+    /// end. Their operations race with each other for the same key.
     fn begin_contention(&mut self, gap: Duration);
 
     /// Records that the step at this position begins.
@@ -99,8 +103,8 @@ pub trait Stage {
     /// Starts the fault of a step now, and returns its id.
     fn start(&mut self, fault: ScheduledFault, step: &FaultStep) -> u64;
 
-    /// Starts each fault at its time in the round, and returns their ids. Faults that wait for a
-    /// trigger point get `within` after the last one.
+    /// Starts each fault at its time in the round, and returns their ids. A fault may wait for its
+    /// trigger point until `within` after the planned end of the last fault.
     fn start_timed(&mut self, faults: Vec<ScheduledFault>, within: Option<Duration>) -> Range<u64>;
 
     /// Lets the heal of a fault begin.
@@ -117,13 +121,15 @@ pub trait Stage {
 
     fn explain_no_effect(&self, report: &FaultReport) -> Miss;
 
-    /// Waits for the operations from now on to reach a goal, and returns whether they did in time.
+    /// Waits for the clients' operations from now on to meet a condition, such as 25 acknowledged
+    /// writes. Returns whether they did in time.
     async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool;
 
     /// Waits until one of these nodes takes part in a write.
     async fn await_write_traffic(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
-    /// Writes the amount of data that `ballast` asks for, through the nodes that are not away.
+    /// Writes *ballast*, data that only makes the system's state or log large, through the nodes
+    /// that are not away.
     async fn add_ballast(
         &mut self,
         ballast: Ballast,
@@ -136,7 +142,8 @@ pub trait Stage {
     async fn await_catch_up(&mut self, nodes: &[Node], limit: Duration) -> Result<(), Miss>;
 
     /// Waits until the remaining nodes have taken over. `only_fault` is set if all faults that wait
-    /// for their heal have the same nodes.
+    /// for their heal have the same nodes. If the contract promises to survive that fault, the
+    /// system is held to the promise.
     async fn await_failover(
         &mut self,
         wait: &Wait,
@@ -221,6 +228,7 @@ impl CommandOutcome {
         match &step.expectation {
             Some(expected) if expected.is_negated => has_succeeded && !expected.is_in(&self.output),
             Some(expected) => {
+                // A command that fails without any output does not satisfy a pattern such as `^$`.
                 expected.is_in(&self.output) && (has_succeeded || !self.output.is_empty())
             }
             None => has_succeeded,

@@ -1,5 +1,8 @@
 //! The `await` steps of a round. Each has a time limit. A node is *away* if it is down, paused or
-//! cut off.
+//! cut off. A *held* fault lasts until a later step heals it.
+//!
+//! The `Stage` is the player's interface to the cluster. It is *broken* once the run has found a
+//! problem. A `Miss` is the reason why a round does not count.
 
 use std::time::Duration;
 
@@ -19,6 +22,8 @@ const SEND_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 impl<S: Stage> Round<'_, S> {
     pub(super) async fn wait(&mut self, wait: &Wait) -> Result<(), Miss> {
+        // Count only the nodes that stay away until a later step. `away()` would also count the
+        // nodes that return by themselves.
         let mut away = self.held_away();
         let mut at = Vec::from_iter(1..=self.node_count());
         // With `at`, only those nodes count, so treat all others as away.
@@ -29,7 +34,8 @@ impl<S: Stage> Round<'_, S> {
         }
 
         let (recovery, request) = (self.stage.recovery_limit(), self.stage.request_limit());
-        // The first five conditions are goals of the clients. The others have their own waits.
+        // The first five conditions are about the clients' operations, and become a `Goal`. The
+        // others have their own waits.
         let (goal, usual_limit) = match wait.condition {
             Condition::Writes(count) => (Goal::Writes(count), recovery),
             Condition::Success => (Goal::AnySuccess, recovery),
@@ -41,6 +47,7 @@ impl<S: Stage> Round<'_, S> {
                 return self.stage.await_write_traffic(&at, limit).await;
             }
             Condition::Send => return self.await_send(&at, wait.within.unwrap_or(request)).await,
+            // Ballast is data that only makes the system's state or log large.
             Condition::Ballast(ballast) => {
                 let limit = wait.within.unwrap_or(2 * recovery);
                 return self.stage.add_ballast(ballast, &away, limit).await;
@@ -92,6 +99,7 @@ impl<S: Stage> Round<'_, S> {
 
     async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {
         let away = self.away();
+        // Only a required wait insists on a change of leader, and uses that change up.
         if !wait.is_optional {
             let is_leader_present = away.is_empty() || self.has_spared_leader(&away);
             if wait.condition == Condition::Failover && is_leader_present {
@@ -103,7 +111,9 @@ impl<S: Stage> Round<'_, S> {
             self.former_leader = self.leader;
         }
 
-        // No promise covers a fault together with nodes that have never run.
+        // If all held faults have the same targets, pass one on as `only_fault`. The stage then
+        // checks the contract's promise to survive it. No promise covers a fault together with
+        // nodes that have never run.
         let mut held = self
             .faults
             .iter()
@@ -120,6 +130,8 @@ impl<S: Stage> Round<'_, S> {
         let is_needed = later
             .any(|it| matches!(it, Step::Await(wait) if wait.condition == Condition::Failover));
 
+        // With several services, it is unknown whose leader is meant. With one, any node identifies
+        // it.
         let is_one_service = self.names.peers_of(1).len() == self.order.nodes.len();
         if self.leader.is_none() && is_needed && is_one_service {
             self.leader = self.stage.leader_among(&self.present_peers_of(1)).await;
@@ -226,7 +238,10 @@ impl<S: Stage> Round<'_, S> {
         Ok(())
     }
 
+    /// Waits until the held fault has taken effect, and every node that it has spared serves
+    /// requests.
     async fn await_survivors(&mut self) -> Result<(), Miss> {
+        // The dry run (`Outline`) has refused every script that lacks such a fault.
         let held = self.held().next().expect("the outline has found one");
         let (id, fault) = (held.id, held.fault.clone());
         self.await_effect_of(id, self.stage.request_limit()).await?;

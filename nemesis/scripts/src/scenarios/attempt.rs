@@ -1,5 +1,6 @@
-//! An attempt at a scenario: its place, its rank and its number of turns. In each turn, the attempt
-//! writes one script.
+//! An attempt at a scenario: its place, its rank and its number of turns. The *place* is a service,
+//! or the connections to one. In each *turn*, the attempt writes one script, which is played as one
+//! round.
 
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ impl Evidence {
 #[derive(Clone, Debug)]
 pub struct Attempt {
     pub rank: Rank,
-    /// The position of the attempt's service in the layout.
+    /// The index of the attempt's service in `Layout::services`, the list of the system's services.
     pub service: usize,
     /// The connections that the attempt hits, if it hits no nodes.
     pub edge: Option<Targets>,

@@ -1,6 +1,10 @@
 //! The scenario `clock-jump`. The clock of a node jumps ahead, which ends leases and lets its
 //! timestamps win. In a second attempt it jumps back; a leader is also cut off, and must not trust
 //! its lease.
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`.
 
 use std::time::Duration;
 
@@ -23,6 +27,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
         if service.allows(Clock, 1) {
+            // `position` identifies the service. If its leader is unknown, each node gets a turn.
             attempts
                 .push(Attempt::new(Rank::Basic, position, Clock, ahead).for_any_leader(service));
             attempts.push(Attempt::new(Rank::Further, position, Clock, back));

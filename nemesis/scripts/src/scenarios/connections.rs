@@ -3,6 +3,10 @@
 //! never reconnect.
 //!
 //! An *edge* is the set of connections to a service, from another service or from the clients.
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -50,6 +54,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 
     for (position, service) in layout.services.iter().enumerate() {
         let resets = |rank| Attempt::new(rank, position, Partition, reset);
+        // In a cluster, resets hit the links between its nodes. Elsewhere they hit only the links
+        // to other services, which is a variant with a lower rank.
         if service.is_cluster && service.allows(Partition, 1) {
             attempts.push(resets(Rank::Basic).repeated_for(RESETS_FOR));
         } else if !service.callers.is_empty() && service.allows(Partition, 1) {

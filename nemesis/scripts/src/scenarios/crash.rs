@@ -1,11 +1,19 @@
 //! The scenario `crash`: nodes crash many times while requests are in flight. Their callers must
 //! recover by themselves.
 //!
-//! In the variants, the node stays down until its callers' connections are refused, or its callers crash next,
-//! or its whole cluster crashes. A node outside a cluster also crashes after a failed write or sync. That needs
-//! `disk-error`, frequent writes, and all that `crash-at-call` needs.
+//! A *service* is a group of nodes that run the same program, and a *cluster* if they work
+//! together. Its *callers* are the services that connect to it.
 //!
-//! A crash counts if a client wrote to the node, or if the node received data while a write was under way.
+//! In the variants, the node stays down until its callers' connections are refused, or its callers
+//! crash next, or its whole cluster crashes. A node outside a cluster also crashes after a failed
+//! write or sync. That needs `disk-error`, frequent writes, and all that `crash-at-call` needs.
+//!
+//! A crash counts if a client wrote to the node, or if the node received data while a write was
+//! under way.
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`.
 
 use std::time::Duration;
 
@@ -19,6 +27,7 @@ use super::{
 };
 
 pub const SCENARIO: Scenario = Scenario {
+    // The first turn at each service comes before the scenarios that are not essential.
     essential: Some(Essential::Crash),
     ..Scenario::new("crash", attempts)
 };
@@ -34,7 +43,8 @@ const NOTICE: &str = "60ms";
 
 /// The time for which a node stays down. Workers try to reconnect within it.
 const DOWN_TIME: &str = "1s";
-/// The wait for a request. A small test suite, or its pause, ends within this time.
+/// The wait for a request. If the load is the user's test suite, it is executed repeatedly, with a
+/// pause in between. A small suite, or that pause, ends within this time.
 const REQUEST_WITHIN: &str = "3s";
 
 /// The wait for callers to become idle: the rest of a small test suite, and its pause.
@@ -55,7 +65,7 @@ const FAILING_CALLS: [FileAction; 3] = [FileAction::Write, FileAction::Sync, Fil
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
-        // Without a probe, only some crashes hit the node that has the work.
+        // Without a probe that finds the leader, only some crashes hit the node that has the work.
         let time = if service.is_cluster_without_probe() {
             2 * REPEATS_FOR
         } else {
@@ -69,7 +79,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         {
             attempts.push(Attempt::new(rank, position, kind, crash).repeated_for(time));
             // The second kind ranks lower: a cluster's other nodes hide what one has lost, and
-            // `crash-at-call` cuts the power too.
+            // `crash-at-call` cuts the power too. That scenario runs where faults can wait for file
+            // calls (`can_aim`).
             rank = if service.is_cluster || service.can_aim() && layout.is_composed() {
                 Rank::Spare
             } else {
@@ -111,6 +122,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 
 fn crash(script: &mut ScriptWriter<'_>) {
     let victim = script.name_victim();
+    // A power loss comes at one of the node's next few syncs. A kill ignores this number.
     let sync = script.rng.random_range(1..=4);
     await_write_at(script, &victim);
     script.crash(script.attempt.kind, &victim, sync);
@@ -192,6 +204,7 @@ fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     let mut callers = Vec::new();
     for caller in callers_of(script.layout, script.attempt.service) {
         callers.push(if caller.name == script.service().name {
+            // The victim's peers call it too. This writes the step `others = all except victim`.
             script.name("others", "all", &[&victim])
         } else {
             caller.name.clone()
@@ -202,6 +215,7 @@ fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     // At a write, the dependency has a request that it is about to forget.
     let mut trigger = String::new();
     if script.can_aim_at(FileAction::Write) {
+        // After `CALLS_UNTIL_BUSY` file calls, several requests are under way.
         let ordinal = script.rng.random_range(1..=CALLS_UNTIL_BUSY);
         trigger = format!("--after write:{ordinal}");
     }

@@ -4,6 +4,10 @@
 //!
 //! While a fault waits for a rare call, clients run at full speed, unless the user has set `--rate`
 //! or `--concurrency`.
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`.
 
 use std::time::Duration;
 
@@ -29,8 +33,8 @@ const AIMS_FOR: Duration = Duration::from_secs(10);
 /// on a slow host.
 const LONE_TURNS: usize = 4;
 
-/// The number of syncs after a rare call by which a snapshot has replaced its log, and no later
-/// snapshot has repaired it.
+/// The number of syncs between a rare call and a delayed crash. By then, a snapshot has replaced
+/// the log, and no later snapshot has yet covered up a mistake in that one.
 const AFTERWARDS: Option<u64> = Some(40);
 
 /// The crashes at a rare call, the most revealing first. With a number, the crash comes that many
@@ -69,6 +73,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 }
 
 fn tear_write(script: &mut ScriptWriter<'_>) {
+    // `calls` are the file calls that the service has made so far. Without writes, the fault would
+    // never find its trigger point.
     if script.calls.iter().all(|call| call.action != Write) {
         return;
     }
@@ -99,7 +105,8 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     }
 
     let victim = script.name("victim", "any", &[]);
-    // The turn that waits for the snapshot must not use up the most revealing crash.
+    // A single node may spend turn 0 waiting for its snapshot, which must not use up the most
+    // revealing crash. So turn 1 begins the list, even if that repeats the crash of turn 0.
     let turn = script.turn.saturating_sub(usize::from(is_alone));
     let (call, syncs_later) = &crashes[turn % crashes.len()];
     let mut call = call.clone();
@@ -146,6 +153,8 @@ fn in_recovery(script: &mut ScriptWriter<'_>) {
         return;
     }
     let victim = script.name("victim", "any", &[]);
+    // `--at 0s` lets the script continue while the second kill waits for a write. The heal then
+    // restarts the node, which makes that write.
     steps!(
         script,
         "kill {victim}",

@@ -1,8 +1,15 @@
 //! The scenario `crash-at-output`: a node crashes at each step of its protocol, after each kind of
-//! message and around the write of each kind of record. Without a quorum that hides it, each such
-//! crash has its own recovery (BHG §7.4).
+//! message and around the write of each kind of record. In a system without replicas, no other node
+//! can stand in for the crashed one. Each such crash then has its own recovery (Bernstein,
+//! Hadzilacos and Goodman, "Concurrency Control and Recovery in Database Systems", §7.4).
 //!
-//! Replicas crash all together instead, at the first message of an election that overtakes a write.
+//! Replicas crash all together instead, during an election. They crash at the first message that
+//! leaves a node while an earlier write to its disk is not yet durable.
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`. `allows(kind, n)` checks that the service may get a fault while `n` of its nodes are
+//! away.
 
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{CrashAt, Kill};
@@ -35,6 +42,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             && service.allows_on_all(CrashAt)
             && service.allows(Kill, 1)
         {
+            // Both turns have the same steps, so the second is only a further try.
             attempts.push(Attempt {
                 turns: 2,
                 ..Attempt::new(Rank::Basic, position, CrashAt, crash_in_election)
@@ -79,6 +87,8 @@ fn crash_in_election(script: &mut ScriptWriter<'_>) {
 fn outputs_of(service: &ServiceLayout) -> Vec<String> {
     let kinds = &service.crash_kinds;
     let messages = kinds.messages.iter().map(|it| format!("send:{it}"));
+    // `persist-asked` is the point before a record is written, and `persist` the point after it is
+    // durable.
     let records = kinds
         .records
         .iter()

@@ -2,8 +2,14 @@
 //! writes, while clients still ask the old leader. It must not respond from its own state (Raft
 //! paper, §8).
 //!
-//! If nodes log their terms, an election is also interrupted, so that a second candidate asks for the
-//! votes of the same term. The voters must remember that they have given them (§5.2, and figure 2).
+//! If nodes log their terms, an election is also interrupted, so that a second candidate asks for
+//! the votes of the same term. The voters must remember that they have given them (§5.2, and figure
+//! 2).
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`. `allows(kind, n)` checks that the service may get a fault while `n` of its nodes are
+//! away.
 
 use std::time::Duration;
 
@@ -15,6 +21,7 @@ use super::{Attempt, Essential, Layout, Obstacle, Rank, Scenario, ScriptWriter, 
 use crate::step::quote;
 
 pub const SCENARIO: Scenario = Scenario {
+    // The first turn at each service comes before the scenarios that are not essential.
     essential: Some(Essential::Failover),
     ..Scenario::new("failover", attempts)
 };
@@ -59,15 +66,19 @@ const DEAF_TURNS: usize = 3;
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
+    // A failover needs a cluster of at least two replicas.
     for (position, service) in layout.replicated_clusters(2)? {
         let kinds = [Partition, Pause, Kill]
             .into_iter()
             .filter(|it| service.allows(*it, 1));
         for (kind, rank) in kinds.zip([Rank::Basic, Rank::Further, Rank::Spare]) {
             let mut attempt = Attempt::new(rank, position, kind, fail_over).for_any_leader(service);
+            // The first turn of a partition is short, so add a turn for the long isolation.
             attempt.turns += usize::from(kind == Partition);
             attempts.push(attempt);
         }
+        // A known election timeout means short timers. `fail_over` then wakes the paused leader
+        // alone, and needs no separate attempt for that.
         if layout.election_timeout.is_none()
             && layout.has_workload
             && service.allows(Pause, 1)
@@ -77,6 +88,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
                 Attempt::new(Rank::Further, position, Pause, wake_up_alone).for_any_leader(service),
             );
         }
+        // A cut in one direction needs the virtual network (`has_switch`).
         if layout.election_timeout.is_none()
             && layout.has_workload
             && layout.has_switch
@@ -105,7 +117,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 }
 
 fn can_interrupt_election(service: &ServiceLayout) -> bool {
-    // A system that survives held packets also survives late ones.
+    // A partition holds packets back, and a system that survives that also survives late packets.
+    // So `Delay` need not be among the service's kinds, as long as the contract does not limit it.
     let allows_faults = service.allows_on_all(Kill)
         && service.allows_on_all(Partition)
         && service.budget.of(Delay) >= service.nodes.len();
@@ -143,14 +156,16 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
         steps!(script, "heal pause {old}", "sleep {WAKE_UP_TIME}");
     }
 
-    // The first turn is short, because the walk waits for it.
+    // The first turn is short, because it is essential, and so the walk cannot begin before it
+    // ends. The following turns isolate the leader for long, at most once for each node of a small
+    // cluster.
     if kind == Partition && (1..=SMALL_CLUSTER).contains(&script.turn) {
         script.outlast_timeouts(ISOLATION);
     }
 }
 
 /// Pauses the leader past its own timeouts, and wakes it up behind a partition, so that nothing
-/// tells it of its successor.
+/// tells it of its successor. The final sleep gives clients time to send it requests.
 fn wake_up_alone(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     steps!(
@@ -180,6 +195,7 @@ fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     // Wait only for a new leader, and not for its writes, so that the clients of the last writes do
     // not time out first.
     if script.service().leader.is_some() {
+        // The step `new = leader` waits until a node that is not cut off leads.
         script.name_leader("new");
     } else {
         steps!(script, "await failover");

@@ -1,6 +1,10 @@
 //! The scenario `last-jobs`: a fault hits the workers, and then no more jobs come. Some queues look
 //! for abandoned jobs only when another job arrives or a worker starts, which a steady load and
 //! later faults would hide.
+//!
+//! An *attempt* tries the scenario on a system, which a `Layout` describes. It writes the steps of
+//! one round in each of its *turns*. With `Rank::Last`, it comes after all other attempts, and no
+//! requests follow.
 
 use tribunal_nemesis::FaultKind::{ClientCut, Kill, LostAnswers};
 use tribunal_nemesis::schedule::Targets;
@@ -8,6 +12,7 @@ use tribunal_nemesis::schedule::Targets;
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
+    // Reports mention the scenario only for the workload `jobs`.
     is_listed: |layout| layout.has_jobs,
     ..Scenario::new("last-jobs", attempts)
 };
@@ -18,8 +23,9 @@ const LOSS: &str = "25%";
 
 const LOSS_TIME: &str = "2s";
 
-/// The time of the loss in the last turn. The jobs that pile up meanwhile must be done before the
-/// lost job is due again, or they wake up the queue.
+/// The time of the loss in the last turn. A job whose response was lost becomes due again when the
+/// queue's timeout for it ends. The jobs that pile up during the loss must be done by then.
+/// Otherwise they would make the queue look for the lost job, and hide the bug.
 const LAST_LOSS_TIME: &str = "200ms";
 
 /// The time of the last loss if several services are hit, where a monitor may be the first to lose
@@ -64,7 +70,10 @@ fn workers_that(
     can_be_hit: impl Fn(&ServiceLayout) -> bool,
 ) -> impl Iterator<Item = (usize, &ServiceLayout)> {
     let mut workers = Vec::from_iter(layout.services.iter().enumerate());
+    // Leave out the services that only other services call, such as a broker or a database.
     workers.retain(|(_, it)| can_be_hit(it) && (it.has_clients || it.callers.is_empty()));
+    // Prefer the services without clients. If there is none, the service that accepts the jobs must
+    // also run them.
     if workers.iter().any(|(_, it)| !it.has_clients) {
         workers.retain(|(_, it)| !it.has_clients);
     }
@@ -92,6 +101,7 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
     let optional = if workers.len() > 1 { " --optional" } else { "" };
 
     // A worker that polls mostly gets empty responses. After a cut, the next response has jobs.
+    // Turns with and without a cut alternate.
     let has_cuts = script.turn % 2 == 1 && script.layout.kinds.contains(&ClientCut);
     if has_cuts {
         for edge in &edges {
@@ -126,6 +136,7 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
 }
 
 fn kill(script: &mut ScriptWriter<'_>) {
+    // `name_leader` takes any node of the first worker service if that service has no leader.
     let mut victims = vec![script.name_leader("victim")];
     let others = workers_that(script.layout, |it| it.allows(Kill, 1)).skip(1);
     victims.extend(others.map(|(_, it)| Targets::Nodes(vec![it.nodes[0]]).to_string()));

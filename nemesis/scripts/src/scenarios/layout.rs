@@ -17,8 +17,10 @@ pub struct Layout {
     pub kinds: Vec<FaultKind>,
     /// True if the harness sees single operations, and not only the results of a test suite.
     pub has_workload: bool,
+    /// True if the workload is `jobs`, whose clients submit jobs to a queue.
     pub has_jobs: bool,
-    /// True if the workload has keys to contend for, and the user has not fixed its load.
+    /// True if extra clients can race for the same keys: the workload has keys, and the user has
+    /// not fixed its load.
     pub can_contend: bool,
     /// True if faults can hit single packets, on the virtual network.
     pub has_switch: bool,
@@ -36,6 +38,7 @@ pub struct ServiceLayout {
     pub nodes: Vec<Node>,
     /// The kinds of fault that the service may get.
     pub kinds: Vec<FaultKind>,
+    /// The contract's limit for each kind of fault, as a number of nodes that may be away.
     pub budget: Budget,
     /// The kinds whose limit does not count the nodes that other faults have taken away.
     pub by_themselves: Vec<FaultKind>,
@@ -133,8 +136,8 @@ impl Layout {
         Ok(clusters)
     }
 
-    /// Returns the attempts of a scenario. If there are none, returns the obstacle for `kind`, the
-    /// fault that it needs.
+    /// Returns `attempts`, the ways in which a scenario is tried on this system. If there are none,
+    /// returns the obstacle for `kind`, the fault that the scenario needs.
     pub(super) fn require_any<T>(
         &self,
         attempts: Vec<T>,
@@ -174,8 +177,9 @@ impl ServiceLayout {
         self.allows(kind, self.nodes.len())
     }
 
-    /// Returns whether a node may get ready after this fault only while the others work. A contract
-    /// with a separate limit on the loss of memory suggests that nodes recover from each other.
+    /// Returns whether a node may get ready after this fault only while the others work. A fault
+    /// that ends a process erases its memory. If the contract has a separate limit for such a fault
+    /// (`by_themselves`), that suggests that nodes recover their state from each other.
     pub(super) fn may_need_others_after(&self, kind: FaultKind) -> bool {
         kind.ends_processes() && self.by_themselves.contains(&kind)
     }
@@ -185,8 +189,8 @@ impl ServiceLayout {
     }
 
     /// Returns whether faults can wait for the service's file calls, which are intercepted only if
-    /// power losses are enabled. In a schedule, such a fault may overlap any other, so the contract
-    /// must set no limit.
+    /// power losses are enabled. Such a fault begins whenever its call comes, so in a schedule it
+    /// may overlap any other fault. That could exceed any limit, so the contract must set none.
     pub(super) fn can_aim(&self) -> bool {
         let is_unlimited = |kind: &FaultKind| self.allows_on_all(*kind);
         self.kinds.contains(&FaultKind::PowerLoss) && self.kinds.iter().all(is_unlimited)

@@ -1,4 +1,8 @@
-//! The order of one pass through the scenarios. Each scenario has one turn before any has two.
+//! Plans a *pass*, in which every scenario is tried. Each scenario has one turn before any has two.
+//!
+//! An *attempt* tries a scenario at one service or its connections. Each of its *turns* is one
+//! round. It takes `turns` of them, and more until `repeats_for` has passed. Its `Rank` decides
+//! when: `Essential`, `First`, `Walk`, `Basic`, `Further`, `Spare`, `Closing`, and then `Last`.
 
 use std::time::Duration;
 
@@ -60,6 +64,8 @@ impl PlannedAttempt {
         let mut same = earlier
             .iter()
             .filter(|it| it.scenario.name == self.scenario.name);
+        // The essential scenarios, `crash` and `failover`, get an early turn at every service. The
+        // others get one early turn in all.
         let (is_first, rank) = if self.scenario.essential.is_some() {
             (
                 same.all(|it| it.attempt.service != self.attempt.service),
@@ -68,6 +74,8 @@ impl PlannedAttempt {
         } else {
             (same.next().is_none(), Rank::First)
         };
+        // Only `Basic` and `Further` are promoted. The walk and the closing attempts have fixed
+        // places, and a spare attempt runs only if time is left.
         if is_first && (Rank::Basic..Rank::Spare).contains(&self.attempt.rank) {
             return Some(rank);
         }

@@ -4,6 +4,10 @@
 //!
 //! In a variant, a deposed leader is needed for the next majority, which must choose between two
 //! logs that end differently (Raft paper, §5.4.1).
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. The steps call the leader `head`. The minority `early` belongs to the first majority,
+//! and the minority `late` to the second.
 
 use std::time::Duration;
 
@@ -22,7 +26,8 @@ const REPEATS_FOR: Duration = Duration::from_millis(1700);
 
 /// The time within which the shared node crashes under load.
 const CRASH_WITHIN: &str = "100ms";
-/// The downtime of the shared node. When it is back, no node is left that could repair it.
+/// The downtime of the shared node. When it is back, the rest of the first majority has been
+/// killed, so no node can tell it what it has lost.
 const DOWN_TIME: &str = "150ms";
 
 /// The time for which the shared node's sync is held up before the kills. Clients send several
@@ -33,6 +38,7 @@ const SLOW_SYNC: &str = "300ms";
 
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut clusters = layout.clusters(3)?;
+    // The scripts need a known leader, and a service that promises to serve with a bare majority.
     clusters.retain(|(_, it)| it.leader.is_some() && it.spare_nodes == (it.nodes.len() - 1) / 2);
 
     let mut attempts = Vec::new();
@@ -102,13 +108,16 @@ fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
 fn swap(script: &mut ScriptWriter<'_>) {
     let (head, late) = kill_minority(script);
 
-    // The leader gets more turns, because only its slowest writes come after those of the others.
+    // The leader gets two turns of three. Its crash needs a response that leaves before its own
+    // write is durable (`early-answer`), which happens only when that write is slower than the
+    // followers' writes. A follower crashes just before it writes a record (`persist-asked`).
     let (shared, output) = if script.turn.is_multiple_of(3) {
         (script.name("shared", "any", &[&head]), "persist-asked")
     } else {
         (head, "early-answer")
     };
     let early = name_minority(script, "early", &shared);
+    // Crash at the first, second or third such output.
     let ordinal = script.rng.random_range(1..=3);
     steps!(
         script,
@@ -124,6 +133,7 @@ fn swap(script: &mut ScriptWriter<'_>) {
 /// differently.
 fn bring_back_rival(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
+    // The nodes `kept` restart, and form the next majority with `old`. The nodes `gone` stay down.
     let kept = script.name(
         "kept",
         &format!("any {}", script.service().nodes.len() / 2),

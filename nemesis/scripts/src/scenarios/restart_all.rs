@@ -16,6 +16,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         .iter()
         .any(|kind| layout.services.iter().any(|it| it.allows_on_all(*kind)))
     {
+        // `Rank::Closing` puts the attempt at the end of the load. It hits all services, so the
+        // service index 0 is arbitrary.
         attempts.push(Attempt {
             turns: 2,
             ..Attempt::new(Rank::Closing, 0, Kill, restart)
@@ -38,10 +40,12 @@ fn restart(script: &mut ScriptWriter<'_>) {
     let [killed, unpowered] = [killed, unpowered].map(|services| services.join(","));
     steps!(script, "await open-write");
     if killed.is_empty() {
+        // The power fails at the next sync.
         return script.crash(PowerLoss, &unpowered, 1);
     }
 
-    // No service may start while one that it needs is about to go down.
+    // No service may start while one that it needs is about to go down. So neither fault has a
+    // `--for`, and all nodes stay down until the round ends.
     if !unpowered.is_empty() {
         steps!(script, "power-loss {unpowered}");
     }

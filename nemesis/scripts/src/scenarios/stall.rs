@@ -1,5 +1,10 @@
 //! The scenario `stall`: a dependency stalls beyond the timeouts of its callers, and then processes
 //! what they had sent. For the leader of a cluster, that dependency is its quorum.
+//!
+//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
+//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
+//! `Spare`. An *edge* is the set of connections to a service, from another service or from the
+//! clients.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -40,9 +45,11 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
         let attempt = |rank, script| Attempt::new(rank, position, Pause, script);
+        // True if the quorum can be stalled, which means pausing all nodes but the leader.
         let has_quorum = service.is_cluster && service.allows(Pause, service.nodes.len() - 1);
         if has_quorum {
             attempts.push(attempt(Rank::Basic, stall_quorum));
+            // A replicated cluster gets a second try of the same script, with a lower rank.
             attempts.push(if service.is_unreplicated {
                 attempt(Rank::Further, stall_briefly).repeated_for(BRIEF_STALLS_FOR)
             } else {
@@ -53,6 +60,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             let is_worker = !service.has_clients && service.callers.is_empty();
             let stall = attempt(Rank::Basic, stall_node);
             attempts.push(if is_worker {
+                // If no probe finds the leader, each node gets a turn.
                 stall.for_any_leader(service)
             } else {
                 stall
@@ -83,13 +91,15 @@ fn stall_node(script: &mut ScriptWriter<'_>) {
 
     // At a sync, the node has decided something that no other node knows yet.
     if script.can_aim_at(FileAction::Sync) {
+        // After `CALLS_UNTIL_BUSY` syncs, several requests are under way.
         steps!(script, "pause {victim} --after sync:{CALLS_UNTIL_BUSY}");
     } else {
         steps!(script, "pause {victim}");
     }
 
-    // A service that stalls between clients and its dependencies is meant to lose its locks and leases
-    // there. Its clients should still get their responses: an unknown outcome proves nothing.
+    // A *front* is a service between the clients and other services. Its stall is meant to expire
+    // the locks and leases that it holds in those services. Do not wait for its clients to give up,
+    // because an operation with an unknown outcome proves nothing.
     let is_front = script.sees_requests() && script.layout.is_composed();
     if !is_front {
         steps!(script, "hold {QUEUE_UP_TIME}", "await {CALLERS_GIVE_UP}");
@@ -98,7 +108,8 @@ fn stall_node(script: &mut ScriptWriter<'_>) {
 }
 
 /// Pauses a node briefly. Its peers begin to settle its transactions without it, and then its late
-/// messages arrive (BHG §7.4).
+/// messages arrive (Bernstein, Hadzilacos and Goodman, "Concurrency Control and Recovery in
+/// Database Systems", §7.4).
 fn stall_briefly(script: &mut ScriptWriter<'_>) {
     let victim = script.name("victim", "any", &[]);
     let time = Duration::from_millis(script.rng.random_range(BRIEF_STALL_MS));
@@ -131,6 +142,7 @@ fn stall_quorum(script: &mut ScriptWriter<'_>) {
         steps!(script, "pause {spare}");
     }
     script.outlast_timeouts(QUORUM_STALL);
+    // Without replicas, a majority means nothing. All nodes then resume at the end of the round.
     if !script.service().is_unreplicated {
         steps!(script, "heal {needed}", "await service --optional");
     }

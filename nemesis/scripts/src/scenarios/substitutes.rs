@@ -14,8 +14,9 @@ use super::{Layout, ServiceLayout};
 use crate::outline::Outline;
 use crate::{Script, Step};
 
-/// The chain of substitutes: each kind can replace the one before it. A paused node sends nothing
-/// that was held, unlike a node that is cut off, so it is more like a dead node.
+/// The chain of substitutes: each kind can replace the one before it. A node that is cut off keeps
+/// sending, and its messages may arrive after the heal. A paused node sends nothing, so it is more
+/// like a dead node.
 const SUBSTITUTES: [FaultKind; 4] = [PowerLoss, Kill, Pause, Partition];
 
 /// A time that is longer than any script.
@@ -53,6 +54,8 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
         let (positions, faults): (Vec<usize>, Vec<ScheduledFault>) = own.unzip();
 
         let nodes = service.nodes.len();
+        // Find the faults that exceed the contract's limits. For a kind in `by_themselves`, only
+        // faults of that kind count against its limit.
         let mut indices = (service.budget).exceeded_apart(&faults, nodes, &service.by_themselves);
         indices.extend((0..faults.len()).filter(|index| {
             let kind = faults[*index].fault;
@@ -61,6 +64,8 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
         forbidden.extend(indices.into_iter().map(|index| positions[index]));
 
         for (position, fault) in positions.into_iter().zip(&faults) {
+            // A node that recovers its state from the other nodes may not get ready while they have
+            // faults, so the script cannot rely on its return.
             if service.may_need_others_after(fault.fault) && is_healed_later(steps, position) {
                 forbidden.push(position);
             }
@@ -70,6 +75,7 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
     Some(forbidden)
 }
 
+/// Returns whether the fault at `position` has no length (it is *held*), and a later step heals it.
 fn is_healed_later(steps: &[Step], position: usize) -> bool {
     let fault = steps[position].fault().filter(|it| it.is_held());
     let heals_it = |step: &Step| matches!(step, Step::Heal(it) if fault.is_some_and(|fault| it.selects(fault)));
@@ -81,8 +87,11 @@ fn is_healed_later(steps: &[Step], position: usize) -> bool {
 fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<ScheduledFault> {
     let mut own = fault.within(&service.in_stack)?;
 
-    // Drop the trigger point, because later steps wait for it. A node that needs the others counts
-    // for the whole round, because a later kill would wait for it in vain.
+    // Drop the trigger point. Later steps begin only when the fault is in place, so its wait causes
+    // no overlap with them.
+    //
+    // A node that needs the others counts for the whole round, because a later kill would wait for
+    // it in vain.
     own.after = None;
     if service.may_need_others_after(own.fault) {
         own.lasts = WHOLE_ROUND;
@@ -114,6 +123,7 @@ fn replace_kind(steps: &mut [Step], position: usize, kind: FaultKind) {
     }
 
     fault.order.kind = Some(kind.to_string());
+    // Keep `--quiet`, which pauses the clients before the fault, only if the new kind supports it.
     fault.quiet &= kind.has_option(FaultOption::Quiet);
     // Reset the connections: data that was only held would arrive after the heal.
     fault.order.cut = (kind == Partition).then_some(Cut::Reset);

@@ -18,9 +18,10 @@
 //!
 //! A round has up to six moves and one theme: deposed leaders, restarts, races, timeouts, moves in
 //! the middle of an election, or a mix. A move ends after 1 to 8 writes, or after at most a few
-//! failover times. Where links can be held, every third round has only held links, contention and
-//! restarts. If the contract does not allow two minorities at once, a cut is healed just before the
-//! next cut. If it allows no restart during a cut, the restart replaces the cut.
+//! failover times. The fault `held-links` *holds* links: it delays their traffic. Where links can
+//! be held, every third round has only held links, contention and restarts. If the contract does
+//! not allow two minorities at once, a cut is healed just before the next cut. If it allows no
+//! restart during a cut, the restart replaces the cut.
 //!
 //! | module | holds |
 //! |---|---|
@@ -60,8 +61,8 @@ const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 /// The time of a walk through the whole system. Without majorities, few orders of faults differ.
 const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
 
-/// The minimum number of rounds. The last of them is the first that holds links, and a report says
-/// so if there was no time for it.
+/// The minimum number of rounds, which an `Attempt` calls turns. The last of them is the first with
+/// held links, and a report says so if there was no time for it.
 const TURNS_AMONG_REPLICAS: usize = 3;
 const TURNS_THROUGH_SYSTEM: usize = 2;
 
@@ -74,6 +75,8 @@ pub enum Ground {
     WholeSystem,
 }
 
+/// Returns the walks to try: one for each service with replicas, and at most one through the whole
+/// system.
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     if layout.node_count() == 1 {
         return Err(Obstacle::Needs("more --nodes"));
@@ -91,6 +94,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         };
 
         if has_replicas(service) {
+            // The election timeout is known only for a built-in system.
             let time = match layout.election_timeout {
                 Some(_) => TIME_WITH_SHORT_TIMERS,
                 None => TIME_AMONG_REPLICAS,

@@ -1,5 +1,6 @@
 //! `ScriptWriter`: the facts that a scenario has when it writes the steps of a turn, and helpers
-//! for writing them.
+//! for writing them. An *attempt* tries a scenario at one service, and each of its *turns* is
+//! played as one round.
 
 use std::time::Duration;
 
@@ -12,16 +13,17 @@ use super::{Attempt, Layout, ServiceLayout};
 use crate::Step;
 use crate::names::is_taken;
 
-/// The length of a power loss. It waits half of this for its sync, and a node under load syncs
-/// several times in that time.
+/// The length of a power loss. The power fails just before a sync, when the node has unsynced data.
+/// The fault waits half of this time for that sync, and a node under load syncs several times in
+/// that time.
 pub(super) const POWER_OFF: &str = "160ms";
 
 /// A wait for enough writes to change every key in use several times. A slow load gets a second for
 /// them.
 pub(super) const MORE_WRITES: &str = "25 writes --within 1s --optional";
 
-/// The number of file calls after which several requests are under way. Clients hurry while a fault
-/// waits for a call.
+/// The number of file calls after which several requests are under way. Clients send requests at
+/// full speed while a fault waits for a call.
 pub(super) const CALLS_UNTIL_BUSY: u64 = 6;
 
 /// The election timeout that the scenarios' times are made for. They shrink for a system that is
@@ -68,8 +70,9 @@ impl<'a> ScriptWriter<'a> {
     pub fn write(mut self) -> Vec<Step> {
         (self.attempt.script)(&mut self);
 
-        // Only faults that end processes need fitting. A scenario checks its other kinds itself,
-        // and those that it can skip.
+        // Only faults that end processes need fitting. The scenario itself has checked its other
+        // kinds against the contract. A fault that may be skipped needs no fitting either, because
+        // the player skips it if the contract has no room.
         let mut faults = self.steps.iter().filter_map(Step::fault);
         if faults.any(|it| it.kind().ends_processes() && !it.may_be_skipped()) {
             return fit_to_contract(self.steps, self.layout).unwrap_or_default();
@@ -94,6 +97,7 @@ impl<'a> ScriptWriter<'a> {
         }
 
         let mut name = name.to_owned();
+        // Avoid the names of services, nodes and roles.
         while is_taken(&name) {
             name.push('_');
         }
@@ -129,7 +133,8 @@ impl<'a> ScriptWriter<'a> {
         "all"
     }
 
-    /// Returns the connections of the attempt, by default those of the clients.
+    /// Returns the connections of the attempt, by default those of the clients. As the target of a
+    /// fault on clients, a list of nodes means the clients' connections to those nodes.
     pub(super) fn edge(&self) -> Targets {
         let of_clients = || Targets::Nodes(self.service().nodes.clone());
         self.attempt.edge.clone().unwrap_or_else(of_clients)
@@ -158,7 +163,8 @@ impl<'a> ScriptWriter<'a> {
         steps!(self, "hold {ms}ms");
     }
 
-    /// Adds the shortest possible kill, or a power loss at this sync.
+    /// Adds the shortest possible kill, or a power loss. `sync` counts the node's syncs from now
+    /// on: with 1, the power fails at the next.
     pub(super) fn crash(&mut self, kind: FaultKind, nodes: &str, sync: u64) {
         match kind {
             FaultKind::PowerLoss => steps!(self, "{kind} {nodes} --sync {sync} --for {POWER_OFF}"),

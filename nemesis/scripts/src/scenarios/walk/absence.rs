@@ -1,4 +1,5 @@
-//! The faults of one move of the walk, and whether the contract has room for them.
+//! The faults of one move of the walk, and whether the contract has room for them. A *move* takes
+//! some nodes away, and brings back those of the previous move.
 
 use std::fmt;
 

@@ -1,4 +1,10 @@
 //! Chooses the nodes of one move of the walk and their faults, as far as the contract allows them.
+//!
+//! A *move* takes some nodes *away*: it cuts them off, pauses them or kills them. It also brings
+//! back the nodes of the previous move, which makes it a *handover* from one majority to the next.
+//! A walk moves among the replicas of one service (`Ground::Replicas`), or among single nodes of
+//! all services (`Ground::WholeSystem`). The `word` of a group is the text by which steps refer to
+//! its nodes.
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use tribunal_adapter::Extent;
@@ -79,13 +85,16 @@ impl<'a> Walker<'a, '_> {
             return;
         }
 
-        // A limit on the nodes that are away would count both ends of a single link.
+        // A limit on the nodes that are away would count both ends of a single link. So a link may
+        // be cut only if partitions have no limit, and every other limit counts only faults of its
+        // own kind (`by_themselves`).
         let mut limited = service
             .kinds
             .iter()
             .filter(|it| !service.allows_on_all(**it));
         let can_cut_link = limited.all(|it| *it != Partition && service.by_themselves.contains(it));
 
+        // Only the virtual network (`has_switch`) can cut one direction.
         if self.script.layout.has_switch && (!can_cut_link || self.chance(0.5)) {
             next.cut = [Cut::Mute, Cut::Deaf].choose(&mut self.script.rng).copied();
         } else if can_cut_link {
@@ -108,6 +117,8 @@ impl<'a> Walker<'a, '_> {
             .nodes
             .len()
             .saturating_sub(count_away(service, &away));
+        // Restart all remaining nodes only if they are the overlap of two majorities. That needs
+        // replicas, and an earlier move.
         if self.ground == Ground::WholeSystem || last.is_none() {
             size = size.min(1);
         }

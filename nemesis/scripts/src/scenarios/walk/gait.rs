@@ -55,7 +55,7 @@ const ROUND_TIME: Duration = Duration::from_secs(16);
 /// The mix of ingredients in a round.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Theme {
-    /// One leader after another is deposed, and returns as its successor goes.
+    /// One leader after another is deposed. Each is reconnected when its successor is cut off.
     Leaders,
     Restarts,
     Races,
@@ -105,6 +105,8 @@ pub struct MoveShares {
 }
 
 impl Gait {
+    /// Chooses the parameters for the script's round. `ground` says whether the round moves among
+    /// the replicas of one service, or among the nodes of all services.
     pub fn draw(script: &mut ScriptWriter<'_>, ground: Ground) -> Gait {
         let (layout, turn) = (script.layout, script.turn);
         let failover = failover_time(script);
@@ -112,7 +114,9 @@ impl Gait {
 
         let theme = match THEMES[turn % THEMES.len()] {
             Theme::Races if !can_hold => Theme::Mixed,
-            // Without leaders and majorities, only the overlap of faults is new.
+            // A walk through the whole system has no leaders and no majorities. It adds only
+            // overlapping faults to what the other scenarios try, so prefer the themes that have
+            // those.
             Theme::Leaders if ground == Ground::WholeSystem => Theme::Restarts,
             Theme::Restarts if ground == Ground::WholeSystem && can_hold => Theme::Races,
             theme => theme,
@@ -120,7 +124,8 @@ impl Gait {
         let pace = match theme {
             Theme::Races => Pace::Races,
             Theme::Timeouts => Pace::Timeouts,
-            // A test suite shows no single writes, and a service without replicas lets none through.
+            // Do not wait for writes if none would be seen. The user's test suite shows no single
+            // writes, and a service without replicas accepts no writes while its node is away.
             _ if !layout.has_workload || ground == Ground::WholeSystem => Pace::Timeouts,
             _ => Pace::Writes,
         };

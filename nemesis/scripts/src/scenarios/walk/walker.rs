@@ -3,6 +3,8 @@
 //!
 //! A move names all its nodes before its first fault. Only the previous move's fault is in place
 //! then, so no name has to wait for a node.
+//!
+//! Waits are measured in *failover times*: the time that the system needs to replace its leader.
 
 use std::ops::{Range, RangeInclusive};
 
@@ -27,7 +29,9 @@ const WRITES_LOG_MAX: f64 = 3.0;
 /// The wait for writes, in failover times, like the three constants below. A split vote takes two.
 const WRITES_WITHIN: f64 = 2.0;
 const SEND_WITHIN: f64 = 1.5;
+/// The length of a move that ends after a time, and not after some writes.
 const TIMED_MOVES: Range<f64> = 0.2..2.5;
+/// The length of a move in a round of races, which cuts no node off and only restarts nodes.
 const RACE_MOVES: Range<f64> = 0.2..1.0;
 
 /// The writes at which a node that joins a new leader may crash. Before its first write, nothing
@@ -41,7 +45,10 @@ const RETURN_BY_RESTART_SHARE: f64 = 0.4;
 /// Writes the steps of one round, move by move.
 pub struct Walker<'a, 'w> {
     pub script: &'w mut ScriptWriter<'a>,
+    /// The nodes among which the round moves: the replicas of one service, or those of all
+    /// services.
     pub ground: Ground,
+    /// The round's random parameters, such as its pace and the share of moves with a restart.
     pub gait: Gait,
     /// The number of the current move, which makes its names unique.
     pub number: u32,
@@ -49,6 +56,8 @@ pub struct Walker<'a, 'w> {
 
 impl<'a> Walker<'a, '_> {
     pub fn write_round(mut self) {
+        // The fault `held-links` delays the traffic on links for up to `longest`, throughout the
+        // round.
         if let Some(longest) = self.gait.holds {
             let services = self.ground.held_services(self.script);
             let targets = Vec::from_iter(services.map(|it| self.script.all_of(it))).join(",");
@@ -132,9 +141,10 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Crashes the pivots, which are the nodes that both majorities share. A node needs several
-    /// writes to join a new leader, such as its vote, its epoch and its entries. In a hasty move it
-    /// crashes between two of them (ZOOKEEPER-4643), or when it has just sent a message.
+    /// Crashes the *pivots*: the nodes that are in the majority both before and after this move. A
+    /// node needs several writes to join a new leader, such as its vote, its epoch and its entries.
+    /// In a hasty move it crashes between two of them (ZOOKEEPER-4643), or when it has just sent a
+    /// message.
     fn crash(&mut self, pivots: &Absence<'a>, is_hasty: bool) {
         let can_aim = self.ground == Ground::Replicas && self.script.can_aim_at(FileAction::Write);
         if is_hasty && can_aim && self.chance(0.5) {
