@@ -1,4 +1,6 @@
-//! Runs the commands of a system's description that act on its nodes.
+//! Runs the commands of a system's description, its manifest, that act on its nodes. They control
+//! remote nodes, and install and heal the faults that the manifest defines: the system's *own*
+//! faults.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,7 +34,10 @@ pub async fn run_action(
     plan: &NodePlan,
     output: &Path,
 ) -> Option<CommandResult> {
+    // The manifest's command line for this action, if it has one.
     let line = system.deed(action, plan)?;
+    // `own` is the node's working folder. The command runs in `here`: the manifest's folder, or
+    // else `own`.
     let own = output.parent()?;
     // If this fails, the command fails too and reports it.
     let _ = fs::create_dir_all(own);

@@ -46,7 +46,8 @@ pub trait Processes: Send + Sync {
         None
     }
 
-    /// Lets a stopped node run for this time, stops it again, and returns how long it ran.
+    /// Lets a stopped node run for this time, stops it again, and returns how long it ran. The
+    /// `starve` fault uses this to ration processor time.
     fn run_for(&self, node: Node, _time: Duration) -> ProcessFuture<'_, Duration> {
         unsupported(node, "starve")
     }
@@ -69,12 +70,14 @@ pub trait Processes: Send + Sync {
         unsupported(node, "limit the open files of")
     }
 
-    /// Allows the node to end in any way, until [`Processes::expect_exit`] is called.
+    /// Allows the node to end in any way, even by a crash, until [`Processes::expect_exit`] is
+    /// called.
     fn may_end(&self, node: Node) -> Result<(), ProcessError> {
         self.expect_exit(node, None)
     }
 
-    /// Like [`Processes::may_end`], but a crash signal or a panic is still unexpected.
+    /// Like [`Processes::may_end`], but allows only an orderly exit. A crash signal or a panic is
+    /// still unexpected.
     fn may_exit(&self, node: Node) -> Result<(), ProcessError> {
         self.may_end(node)
     }
@@ -157,8 +160,9 @@ pub trait Network: Send + Sync {
     /// forgets its connections. Only a network that sees packets can do this.
     fn set_power(&self, _node: Node, _is_on: bool) {}
 
-    /// Begins or ends a fault on the packets of a link, or [`FaultKind::HELD_LINKS`]. Returns an error if
-    /// the fault needs packets, and the network does not see them.
+    /// Begins a fault on the packets of a link, or ends it if the level is `None`. Also takes
+    /// [`FaultKind::HELD_LINKS`], which holds single connections back for a while. Returns an error
+    /// if the fault needs packets, and the network does not see them.
     fn treat(&self, link: Link, _: FaultKind, _level: Option<Strength>) -> Result<(), LinkError> {
         Err(LinkError::NotPossible { link })
     }
@@ -169,8 +173,8 @@ pub trait Network: Send + Sync {
     }
 
     /// Begins `late-answers` or `lost-answers` on the responses that go over these links. A network
-    /// that does not track connections applies the fault to all packets on the links, and refuses a
-    /// selective filter.
+    /// that does not track connections applies the fault to all packets on the links. It refuses a
+    /// *selective* filter: one that picks requests by their text, or limits the number of hits.
     fn treat_answers(
         &self,
         links: &[Link],
@@ -228,7 +232,8 @@ pub trait Network: Send + Sync {
     /// Returns the traffic that a link has carried and stopped so far.
     fn counters(&self, link: Link) -> Counters;
 
-    /// Sends a probe through a link. Returns within `limit`.
+    /// Sends a *probe*, a test connection or datagram, through a link to see whether the link is
+    /// cut. Returns within `limit`.
     fn probe(&self, link: Link, limit: Duration) -> BoxFuture<'_, Probe>;
 
     /// Waits until all held data is delivered, for at most `limit`.

@@ -1,4 +1,7 @@
 //! Damages and repairs a file of a node that is down, or its whole data folder.
+//!
+//! The `damage` fault restarts the node with the damaged file. If the node refuses the file and
+//! exits, the fault repairs it. If the node runs, the damage stays.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -72,7 +75,8 @@ impl DamagedFile {
             Undo::End(left, _) => fs::metadata(&self.file).is_ok_and(|now| now.len() == *left),
             // The node may have created an empty file in its place.
             Undo::Aside(_) => fs::metadata(&self.file).map_or(true, |now| now.len() == 0),
-            // Anything that a node writes before it refuses an empty folder can be discarded.
+            // A repair follows only if the node has refused its empty folder. Anything that it
+            // wrote before it exited can be discarded.
             Undo::Emptied(_) => true,
         };
         let file = self.file.display();
@@ -97,6 +101,7 @@ impl DamagedFile {
     }
 }
 
+/// Deletes the data that was moved aside. Without an earlier repair, the loss is then permanent.
 impl Drop for DamagedFile {
     fn drop(&mut self) {
         let _ = match &self.undo {
@@ -194,7 +199,7 @@ fn cut_end(file: &Path, length: u64, rng: &mut FaultRng) -> io::Result<(Undo, St
 }
 
 /// Returns the path next to the data folder at which deleted data is kept, until the node has
-/// accepted the loss.
+/// restarted without it.
 fn place_aside(of: &DamageTargets) -> PathBuf {
     let name = of.folder.file_name().unwrap_or_default();
     let aside = format!("{}-deleted", name.to_string_lossy());

@@ -23,8 +23,9 @@ thread_local! {
     static PREFERRED: Cell<Option<u8>> = const { Cell::new(None) };
 }
 
-/// Makes this thread lease the cluster that `address` belongs to. In a private network, that
-/// cluster is always free.
+/// Makes this thread lease the cluster that `address` belongs to. Many stores save their addresses,
+/// so a cluster that restarts from a copy of its disks needs the same ones. In a private network,
+/// that cluster is always free.
 #[cfg(target_os = "linux")]
 pub(super) fn prefer_cluster_of(address: std::net::IpAddr) {
     if let std::net::IpAddr::V4(address) = address

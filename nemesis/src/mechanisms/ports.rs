@@ -55,9 +55,11 @@ pub fn lease(count: usize) -> io::Result<Vec<PortLease>> {
 }
 
 fn try_lease(port: u16) -> Option<PortLease> {
+    // The claim keeps other leases from taking the port, also those of other Tribunal processes.
     let _claim = claim::port(port)?;
     // Test the port without listening. A process that another thread starts has a copy of the
-    // socket until it runs its program, and would keep the port from the node.
+    // socket until it runs its program. A listening copy would keep the port from the node, while
+    // `SO_REUSEADDR` lets the node bind a port that is only bound.
     let socket = tokio::net::TcpSocket::new_v4().ok()?;
     socket.set_reuseaddr(true).ok()?;
     socket.bind((Ipv4Addr::LOCALHOST, port).into()).ok()?;

@@ -159,6 +159,7 @@ impl FakeClock {
         self.page.read_exact_at(&mut bytes, 0)?;
         let words = bytes.as_chunks().0.iter();
         let words: Vec<u64> = words.map(|word| u64::from_ne_bytes(*word)).collect();
+        // Each process has three words: its id, its reads and its wrong reads.
         let readers = words[page::READERS..].as_chunks::<3>().0.iter();
         let mut seen = ClockReads::default();
         for reader in readers.take(page::READERS_MAX) {
@@ -196,6 +197,8 @@ impl Drop for FakeClock {
 pub fn lacking(programs: &[PathBuf]) -> Option<String> {
     // The result of the probe is the same for the whole run.
     static LACKING: OnceLock<Option<String>> = OnceLock::new();
+    // Tests whether the library reaches a program on this host, which means that the program loads
+    // it.
     let reached = || {
         let folder = std::env::temp_dir().join(format!("tribunal-clock-{}", std::process::id()));
         let made = fs::create_dir(&folder);

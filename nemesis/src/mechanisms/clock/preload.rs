@@ -1,8 +1,9 @@
 //! The library that changes a node's clock. `nemesis/build.rs` compiles it, the harness contains
 //! it, and the node's processes load it before the C library (`LD_PRELOAD`).
 //!
-//! The library shifts the time of day as described by the page in the file `TRIBUNAL_CLOCK`. A wait
-//! until a time of day still ends at the true time, and monotonic clocks are untouched.
+//! The library shifts the time of day as described by the *page*: a file that the harness and the
+//! node's processes share in memory. `TRIBUNAL_CLOCK` has its path. A wait until a time of day
+//! still ends at the true time, and monotonic clocks are untouched.
 
 #![no_std]
 
@@ -148,8 +149,10 @@ impl RealFn {
     }
 
     fn find(&self) -> *mut c_void {
-        // SAFETY: the names are zero-terminated. If there are two versions of a function, the old
-        // one takes different arguments.
+        // Prefer the version `GLIBC_2.3.2`. Functions such as `pthread_cond_timedwait` also exist
+        // in an older version, which takes different arguments.
+        //
+        // SAFETY: the names are zero-terminated.
         let found = unsafe {
             match dlvsym(NEXT, self.0.as_ptr(), c"GLIBC_2.3.2".as_ptr()) {
                 found if found.is_null() => dlsym(NEXT, self.0.as_ptr()),
@@ -238,6 +241,8 @@ fn ahead(words: *const AtomicU64) -> i64 {
         let version = word(page::VERSION).load(Acquire);
         let value = |place| word(place).load(Relaxed) as i64;
         let now = now.seconds * SECOND + now.nanoseconds;
+        // `AHEAD` is a fixed offset, `GAIN` the rate of drift, and `SWAY` the jump of a strobing
+        // clock. `SINCE` is the time at which the change began.
         let ahead = page::ahead(
             value(page::AHEAD),
             value(page::GAIN),
@@ -254,12 +259,14 @@ fn ahead(words: *const AtomicU64) -> i64 {
     }
 }
 
-/// Counts one read of the time in this process's slot on the page.
+/// Counts one read of the time in this process's slot on the page. The harness uses these counts as
+/// evidence that the fault had an effect.
 fn count(words: *const AtomicU64, is_skewed: bool) {
     // SAFETY: the page covers all indices and is never unmapped.
     let word = |place: usize| unsafe { &*words.add(place) };
     let mut reader = READER.load(Relaxed);
-    // On the first read, take a slot by process id.
+    // On the first read, take a slot by process id. A slot has three words: the id and two
+    // counters. Processes that share a slot add up their counts under the latest id.
     if reader == 0 {
         // SAFETY: `getpid` has no preconditions.
         let pid = unsafe { getpid() } as usize;

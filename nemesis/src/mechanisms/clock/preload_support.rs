@@ -1,5 +1,6 @@
-//! Detects programs that will not load the clock library, by inspecting their files (ELF, see
-//! `man 5 elf`).
+//! Detects programs that will not load the library that changes a node's clock (`LD_PRELOAD`), by
+//! inspecting their files (ELF, see `man 5 elf`). `clock::lacking` uses this to say why the `clock`
+//! fault cannot work.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader};

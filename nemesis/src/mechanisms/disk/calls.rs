@@ -15,6 +15,7 @@ use crate::vocabulary::{DiskCall, FILE_KIND_PREFIX, FileAction};
 /// The unit that a disk writes completely or not at all.
 pub(super) const PAGE: u64 = 4096;
 
+/// A page of zeros, which is the content of a hole in a file.
 pub(super) const EMPTY: [u8; PAGE as usize] = [0; PAGE as usize];
 
 /// The maximum number of attempts to read a file that keeps changing.
@@ -120,8 +121,8 @@ impl OpenFile {
         format!("/proc/{}/fd/{}", self.process, self.number).into()
     }
 
-    /// Returns the metadata of the file. For a file in an overlay, uses the copy in the upper
-    /// layer.
+    /// Returns the metadata of the file. A container's files are in an overlay file system, which
+    /// puts their changes into an upper layer. For such a file, uses the copy in that layer.
     pub fn metadata(self) -> Option<Metadata> {
         let seen = fs::metadata(self.proc_link()).ok()?;
         if !seen.is_file() {
@@ -214,6 +215,7 @@ impl WriteCall {
 impl CallFilter {
     /// Returns whether the filter selects every sync, even outside the data folder.
     fn are_any_syncs(&self) -> bool {
+        // The default filter selects syncs, and has no file pattern.
         *self == CallFilter::default()
     }
 
@@ -259,6 +261,7 @@ fn is_named(path: &Path, pattern: Option<&Pattern>, folder: &Path) -> bool {
     let Ok(name) = path.strip_prefix(folder) else {
         return false;
     };
+    // A pattern such as `kind:wal/*` selects the files whose names differ only in numbers and ids.
     if let Some(kind) = pattern.and_then(|it| it.as_str().strip_prefix(FILE_KIND_PREFIX)) {
         return is_of_kind(name, kind);
     }

@@ -7,9 +7,9 @@
 //!   /var/lib/db/log       data/volumes/orders/log
 //! ```
 //!
-//! Each container has the table for this mapping in [`TABLE`]. The programs that start a container
-//! share its system call filter but not its paths. Their root folder has no table, which tells them
-//! apart.
+//! Each container has the table for this mapping in [`TABLE`]. The harness also intercepts the
+//! calls of the programs that start a container, such as `runc`, which use the host's paths. Their
+//! root folder has no table, which tells them apart.
 //!
 //! Code for disks must take every path of a process from `OpenFile` or `SystemCall`, which apply this table.
 

@@ -48,7 +48,7 @@ use crate::vocabulary::{DiskCall, FileAction};
 /// The treatment of a node's intercepted calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DiskRule {
-    /// Calls work normally.
+    /// Calls are simply done, as without any fault.
     #[default]
     Done,
     /// This many calls pass. Later calls never begin, because the node will be killed there.
@@ -92,7 +92,8 @@ pub(crate) enum CallPhase {
 #[derive(Debug)]
 pub struct FaultyDisk {
     data: PathBuf,
-    /// The most frequent kind of call that is intercepted. Rarer kinds are intercepted too.
+    /// The most frequent kind of call that is intercepted. The order is syncs, writes, reads, and
+    /// each kind includes the earlier ones.
     intercepts: DiskCall,
     /// The counts of calls. If present, creations, renames and deletions are intercepted too.
     tally: Option<Mutex<CallTally>>,
@@ -183,8 +184,10 @@ impl UnwindSafe for FaultyDisk {}
 
 impl FaultyDisk {
     /// Creates the disk of a node with this data folder. Faults can affect the kind of call in
-    /// `intercepts`, and the rarer kinds. The disk keeps an account of unsynced changes, so a busy
-    /// node becomes slower.
+    /// `intercepts`, and the rarer kinds.
+    ///
+    /// The disk keeps an *account*: a recording of only the unsynced changes, which a power loss
+    /// can discard. This slows a busy node down.
     pub fn new(data: PathBuf, intercepts: DiskCall) -> FaultyDisk {
         let recorder = Arc::new(CallRecorder::for_account(data.clone()));
         FaultyDisk {
@@ -207,8 +210,8 @@ impl FaultyDisk {
         }
     }
 
-    /// Also intercepts the calls that create, rename and delete files, so that a fault can wait for
-    /// them, and counts all calls.
+    /// Also intercepts the calls that create, rename and delete files, and counts all calls. A
+    /// fault can then use them as its trigger point (its *moment*).
     pub fn with_moments(self) -> FaultyDisk {
         FaultyDisk {
             tally: Some(Mutex::default()),
@@ -349,10 +352,14 @@ impl FaultyDisk {
         is_withdrawn
     }
 
-    /// Decides on a request for io_uring or Linux AIO. Most programs use plain calls if it fails.
+    /// Decides on a request for io_uring or Linux AIO, whose writes cannot be intercepted. Most
+    /// programs use plain calls if it fails. `is_optional` is true if the program is known to do
+    /// so.
     fn answer_async_setup(&self, is_optional: bool) -> CallReply {
-        // A full recording always refuses. Other disks allow the call if the refusal was withdrawn,
-        // or if nothing is recorded and the program may need it.
+        // There are three cases. A full recording would miss writes, so it always refuses. Another
+        // disk allows the call if the refusal was withdrawn, or if it records nothing and the
+        // program may need the call. Otherwise it refuses, and notes that if the program may need
+        // the call.
         if let Some(recorder) = self.recorder() {
             recorder.lock().note_refusal();
         } else if self.unseen().is_some() || self.recorded.is_none() && !is_optional {

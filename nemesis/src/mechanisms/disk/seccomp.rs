@@ -50,14 +50,18 @@ struct NotifyFd(OwnedFd);
 impl SeccompFilter {
     /// Intercepts the calls that this disk needs.
     pub fn new(disk: &FaultyDisk) -> io::Result<(SeccompFilter, SeccompServer)> {
+        // A recorded disk tracks every change, so that a crash can lose the unsynced ones.
         let is_recorded = disk.recorded.is_some();
         let mut calls = SYNCS.to_vec();
+        // The order is syncs, writes, reads, and each kind includes the earlier ones.
         if is_recorded || disk.intercepts >= DiskCall::Write {
             calls.extend(WRITES);
         }
         if disk.intercepts == DiskCall::Read {
             calls.extend(READS);
         }
+        // A disk with a tally counts all file calls, so that faults can wait for creations, renames
+        // and deletions too.
         if is_recorded || disk.tally.is_some() {
             calls.extend(calls_on_names());
         }
@@ -68,6 +72,7 @@ impl SeccompFilter {
     }
 
     fn watching(calls: Vec<WatchedCall>) -> io::Result<(SeccompFilter, SeccompServer)> {
+        // Each end is named after the side that it leads to.
         let (harness, child) = UnixStream::pair()?;
         let filter = SeccompFilter {
             filter: build_filter(calls),
@@ -152,6 +157,7 @@ impl SeccompServer {
 fn with_fd_message<T>(then: impl FnOnce(&mut libc::msghdr) -> Result<T, Errno>) -> io::Result<T> {
     // A descriptor can only travel with at least one byte of data.
     let mut byte = [0_u8];
+    // Room for one control message: a header of 16 bytes and a descriptor, padded to 24 bytes.
     let mut parcel = [0_u64; 3];
     let mut part = libc::iovec {
         iov_base: byte.as_mut_ptr().cast::<c_void>(),
@@ -212,6 +218,8 @@ impl NotifyFd {
             CallReply::Continue => (0, 0, libc::SECCOMP_USER_NOTIF_FLAG_CONTINUE as u32),
             CallReply::Fail(error) => (0, -error, 0),
             CallReply::Return(value) => (value, 0, 0),
+            // A hanging call never gets a reply. A waiting call gets its reply later, from its own
+            // thread.
             CallReply::Hang | CallReply::Wait(_) => return false,
         };
         let mut response = libc::seccomp_notif_resp {

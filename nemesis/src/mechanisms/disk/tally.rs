@@ -1,5 +1,8 @@
-//! Counts the file calls of a node, and notes when they came. Calls are grouped by *kind of file*:
-//! a pattern such as `wal/*.log`, in which numbers and random ids are masked.
+//! Counts the file calls of a node, and notes when they came. Scenarios use this to find the rare
+//! calls at which a crash is worth trying.
+//!
+//! Calls are grouped by *kind of file*: a pattern such as `wal/*.log`, in which numbers and random
+//! ids are masked.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -29,7 +32,8 @@ const MIXED_ID_MIN: usize = 6;
 /// The length of the random part of a name from `mkstemp`, or from the crate `tempfile`.
 const TEMPORARY_ID_LENGTH: usize = 6;
 
-/// The calls of one kind on one kind of file.
+/// The calls of one kind on one kind of file. The length of `times` is their count, with each quick
+/// burst counted about once in 100 ms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallCount {
     /// The kind of call.
@@ -87,8 +91,8 @@ pub(super) fn is_of_kind(name: &Path, kind: &str) -> bool {
         return true;
     }
 
-    // Check for `tmp` first, because the node's call is waiting and any other name would give the
-    // same pattern again.
+    // Check for `tmp` first, since any other name would give the same pattern again. That saves
+    // time while the node's intercepted call waits for this answer.
     name.contains("tmp") && file_pattern(name, TemporaryNames::Kept) == kind
 }
 

@@ -24,12 +24,14 @@ use crate::vocabulary::Cut;
 /// The time that a healthy node may take to read its data.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The cuts, holds and counters that all connections of one link share.
+/// The cuts, holds and counters that all connections of one link share. `holds` belongs to the
+/// fault `held-links`, which delays single connections for a while. It is not the cut `Cut::Hold`.
 #[derive(Debug)]
 pub(super) struct LinkGate {
     pub cuts: watch::Sender<CutCounts>,
     pub counters: watch::Sender<Counters>,
-    /// The probes in progress, by their local ports.
+    /// The probes in progress, by their local ports. A *probe* is a test connection through the
+    /// link.
     pub probes: Mutex<HashMap<u16, oneshot::Sender<Probe>>>,
     /// Present if the link carries whole messages instead of a stream of bytes.
     pub messages: Option<MessageLink>,
@@ -82,6 +84,8 @@ impl CutCounts {
 
     fn count(&mut self, how: Cut) -> &mut u32 {
         match how {
+            // `Out` and `In` stop everything on a link, as `Hold` does. They differ only in which
+            // links get cut.
             Cut::Hold | Cut::Out | Cut::In => &mut self.holds,
             Cut::Reset => &mut self.resets,
             Cut::Mute | Cut::Deaf => &mut self.mutes,
@@ -97,6 +101,7 @@ impl LinkGate {
             probes: Mutex::default(),
             messages,
             holds: watch::Sender::default(),
+            // The link's name makes the random stream differ from link to link.
             hold_rng: Mutex::new(stream(0, &link.to_string())),
             last_request: Mutex::default(),
             last_response: Mutex::default(),

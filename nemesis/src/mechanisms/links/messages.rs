@@ -1,5 +1,8 @@
 //! Carries the messages of a link one by one. Each message is a line. It may be lost, late,
-//! repeated or overtaken by others, and the run's journal records all messages.
+//! repeated or overtaken by others. The run's *journal*, a `MessageLog`, records all messages.
+//!
+//! The *gate* of a link is the state that its connections share: it knows the cuts, and lets data
+//! pass only while there is none.
 //!
 //! A cut never stops the sender: its messages are read, and then wait or are lost.
 
@@ -121,8 +124,12 @@ impl MessageLink {
         let mut waiting: BinaryHeap<Reverse<QueuedLine>> = BinaryHeap::new();
         let mut number = 0;
         let mut is_open = true;
+        // Keeps the link's counters of the bytes that wait for a heal (`hold`), wait for the
+        // receiver (`block`), or have passed (`forward`).
         let mut ledger = HeldBytes::new(gate);
         let mut server = None;
+        // The state of the fault `held-links`, which delays this connection now and then. It is
+        // separate from the cut `Cut::Hold`.
         let mut hold = StreamHold::default();
         let mut held_until = None;
 
@@ -170,6 +177,8 @@ impl MessageLink {
                     is_open = read.is_ok() && line.ends_with(b"\n");
                     let bytes = std::mem::take(&mut line);
                     if is_open {
+                        // All messages come from the node that connects, which the gate calls the
+                        // requesting side.
                         gate.note_sent(&gate.last_request);
                         held_until = held_until.max(gate.decide_hold(&mut hold));
                         self.enqueue(bytes, &mut number, &mut waiting);

@@ -1,7 +1,9 @@
 //! Links between nodes, with a stream proxy for every ordered pair.
 //!
 //! To reach node `to`, node `from` connects to the proxy of the link `from -> to`. Both directions
-//! of such a connection belong to that link. Connections from `to` have another proxy.
+//! of such a connection belong to that link. Connections from `to` have another proxy. The *gate*
+//! of a link is the state that its connections share: it knows the cuts, and lets data pass only
+//! while there is none.
 //!
 //! ```text
 //!   n1 ──dials──> [n1->n2] ──> n2        open:  bytes pass
@@ -282,7 +284,8 @@ impl Links {
 impl Network for Links {
     fn cut(&self, link: Link, how: Cut) -> Result<(), LinkError> {
         let gate = self.gate(link)?;
-        // A stream proxy cannot cut only one direction.
+        // A stream proxy cannot cut only one direction. `Cut::DEFAULT` has the two cuts that affect
+        // both: `hold` and `reset`.
         if !Cut::DEFAULT.contains(&how) && gate.messages.is_none() {
             return Err(LinkError::NotPossible { link });
         }
@@ -306,6 +309,7 @@ impl Network for Links {
         }
     }
 
+    /// Begins a fault on the link's traffic, or ends it if `level` is `None`.
     fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
         let gate = self.gate(link)?;
         if how == FaultKind::HELD_LINKS {
@@ -322,6 +326,7 @@ impl Network for Links {
         }
     }
 
+    /// Returns how often the faults of `treat` have affected the link's traffic so far.
     fn treated(&self, link: Link) -> u64 {
         let Ok(gate) = self.gate(link) else {
             return 0;

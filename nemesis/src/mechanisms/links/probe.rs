@@ -27,6 +27,7 @@ pub(super) async fn send(gate: &LinkGate, address: SocketAddr, limit: Duration) 
 }
 
 async fn try_send(gate: &LinkGate, address: SocketAddr) -> io::Result<Probe> {
+    // `track_fds` passes the result on, and notes if the harness has run out of file descriptors.
     let socket = track_fds(TcpSocket::new_v4())?;
     socket.bind((Ipv4Addr::LOCALHOST, 0).into())?;
     let (answer, mut answered) = oneshot::channel();

@@ -1,4 +1,6 @@
-//! The proxy of one link: accepts connections and forwards data while the gate is open.
+//! The proxy of one *link*, which carries the connections from one node to another. It accepts
+//! connections, and forwards data while the gate is open. The *gate* of a link is the state that
+//! its connections share: it knows the cuts, and lets data pass only while there is none.
 //!
 //! ```text
 //!   accepted --open--> dialled --> both directions pumped --> both ended
@@ -51,9 +53,12 @@ pub(super) async fn serve(listener: TcpListener, target: SocketAddr, gate: Arc<L
 
 /// Serves one accepted connection until it ends or a cut resets it.
 async fn relay(mut client: TcpStream, from: SocketAddr, target: SocketAddr, gate: Arc<LinkGate>) {
+    // A probe is the harness's own test connection. It sends no data, so its source port identifies
+    // it.
     if let Some(answer) = gate.take_probe(from.port()) {
         return probe::answer(client, target, &gate, answer).await;
     }
+    // A link of whole messages forwards them line by line, so that faults can hit single messages.
     if let Some(messages) = &gate.messages {
         return messages.carry(client, target, &gate).await;
     }
@@ -118,6 +123,7 @@ async fn dial(
 ) -> io::Result<TcpStream> {
     loop {
         if gate.cut().is_some() {
+            // Count these bytes as waiting for the heal.
             early.ledger.hold(early.filled().len());
             tokio::select! {
                 biased;
@@ -152,8 +158,10 @@ async fn pump(
                 break;
             }
 
-            // Later data waits in the kernel during a hold, and so keeps its order.
+            // Note the time for the step `await send`, which waits until a node has sent something.
             gate.note_sent(last_sent);
+            // The fault `held-links` may delay this stream for a while, without any cut. Later data
+            // waits in the kernel meanwhile, and so keeps its order.
             if let Some(end) = gate.decide_hold(&mut hold) {
                 gate.await_release(end).await;
             }

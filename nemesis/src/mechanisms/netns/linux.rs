@@ -69,7 +69,8 @@ pub fn is_inside() -> bool {
     std::env::var_os(INSIDE).is_some() && getppid() == Pid::from_raw(1)
 }
 
-/// Tests whether this host lets a program create namespaces, and which kind of device works. The
+/// Tests whether this host lets a program create namespaces. Returns the kind of network device
+/// that works for the virtual network: a TAP device, or a pair of virtual Ethernet devices. The
 /// test runs in a temporary process.
 ///
 /// # Errors
@@ -91,8 +92,8 @@ pub fn probe() -> Result<Kind, NetnsError> {
         device::usable().map_err(in_step("make a network device"))
     };
     in_child(|| {
-        // Only the new process 1 can test the rest, because this process can no longer even start a
-        // thread.
+        // Only the new process 1 can test the rest. The test needs threads, and Linux lets no
+        // process start one after it has unshared its PID namespace.
         let inside = own_namespaces().and_then(|()| in_child(|| say(usable())));
         if let Err(obstacle) = inside {
             say(Err(obstacle));

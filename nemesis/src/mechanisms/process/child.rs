@@ -60,6 +60,9 @@ struct ProcessControl {
 impl NodeProcess {
     /// Starts a thread that waits for the process, and sends an event if the process ends
     /// unexpectedly.
+    ///
+    /// The *guardian* is a helper process that kills the remaining processes of nodes if the
+    /// harness is killed. It is told when this process is gone.
     pub fn watch(
         node: Node,
         log: PathBuf,
@@ -107,8 +110,9 @@ impl NodeProcess {
         *self.state.borrow()
     }
 
-    /// Sends a signal, and records the exit that is then expected. Signals that a process can
-    /// handle go to its group, and other signals to all its descendants.
+    /// Sends a signal, and records the exit that is then expected. The signal goes to the process
+    /// group. SIGSTOP and SIGCONT also go to all other descendants. After SIGKILL, those stay
+    /// stopped until `reap` kills them.
     pub fn signal(&self, signal: Signal, asked: Option<ExitRequest>) -> Result<(), Errno> {
         let mut inner = self.inner.lock();
         if !inner.owned {
@@ -127,6 +131,8 @@ impl NodeProcess {
             // and do not notice that others end.
             Signal::SIGKILL => self.tree.send(Signal::SIGSTOP),
             Signal::SIGCONT => self.tree.resume(),
+            // The signal may end the main process, so find its descendants while they still have a
+            // parent.
             _ => self.tree.scan(),
         }
         match killpg(self.group(), signal) {
@@ -189,6 +195,8 @@ impl NodeProcess {
         let pid = self.pid;
         loop {
             let is_stopped = matches!(self.state(), ProcessState::Stopped { .. });
+            // On macOS, a blocked wait does not wake up when a stopped process continues, so poll
+            // instead.
             match wait::peek(self.group(), is_stopped && !wait::WAKES) {
                 Ok(WaitEvent::Stopped | WaitEvent::Continued) => {
                     // This consumes the kernel's report. If a newer report has replaced it, that
@@ -262,11 +270,13 @@ impl NodeProcess {
 fn is_expected(asked: ExitRequest, exit: Exit) -> bool {
     match (asked, exit) {
         (ExitRequest::Nothing, _) => false,
+        // The process may refuse its data, so any end is expected.
         (ExitRequest::Try, _) => true,
+        // `in_order` is any exit code except those of a panic or a crash.
         (ExitRequest::Kill, exit) => exit.by_kill() || exit.in_order(),
         (ExitRequest::Crash(code), exit) => exit == Exit::Code(code),
         (ExitRequest::CrashOrKill(code), exit) => exit == Exit::Code(code) || exit.by_kill(),
-        // A kill ends the grace period.
+        // A node that is too slow to shut down is killed, so a signal from outside is expected too.
         (ExitRequest::Stop, exit) => exit.in_order() || exit.from_outside(),
     }
 }

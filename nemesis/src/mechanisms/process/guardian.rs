@@ -2,9 +2,9 @@
 //!
 //! When the harness dies, the kernel kills the nodes but not their children, such as the database
 //! behind a shell wrapper. The guardian is a shell that knows every node's process group. Its input
-//! ends when the harness dies for any reason. The guardian then kills the remaining groups and all
-//! processes with the mark of a node (`mark`). It has its own group, so that no signal to the
-//! harness ends it first.
+//! ends when the harness dies for any reason. The guardian then kills the remaining groups, and all
+//! processes with the *mark* of a node, which is an environment variable. It has its own group, so
+//! that no signal to the harness ends it first.
 //!
 //! A node announces itself (`?`) before it runs its program, so it never starts anything unguarded.
 //! The harness then confirms it (`+`), or withdraws it (`!`) if the program could not run.
@@ -19,6 +19,9 @@ use std::process::{Child, ChildStdin, Command, Stdio};
 use nix::sys::signal::{SigHandler, Signal, signal};
 use parking_lot::Mutex;
 
+/// The guardian's program, whose `$0` is the mark. It stops the marked processes before it kills
+/// them, so that none starts a child that would be missed. The second STOP catches the children
+/// that were started during the first.
 const SCRIPT: &str = r#"
 groups=' ' announced=
 while read -r sign group; do

@@ -23,9 +23,10 @@
 //!   both when its pipe to the harness closes.
 //!
 //! If the harness is killed, a process survives only if it has left its group (`setsid`),
-//! overwritten its environment and ignores the end of its standard input. macOS does not show
-//! marks: there, leaving the group is enough, even if the node crashes by itself, and all nodes
-//! survive if the guardian is killed before the harness.
+//! overwritten its environment and ignores the end of its standard input.
+//!
+//! macOS does not show marks. There, a process that has left its group survives the harness, and
+//! also a crash of its own node. All nodes survive if the guardian is killed before the harness.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -144,8 +145,8 @@ impl Exit {
         }
     }
 
-    /// Returns whether the exit code is possible for a shutdown on request: any code except those
-    /// of a Rust panic and of a crash signal.
+    /// Returns whether the exit was orderly, as after a request to shut down: any exit code except
+    /// those of a Rust panic and of a crash signal.
     pub fn in_order(self) -> bool {
         const PANIC: i32 = 101;
         let is_code = matches!(self, Exit::Code(code) if code != PANIC);

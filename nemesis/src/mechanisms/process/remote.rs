@@ -82,6 +82,7 @@ impl RemoteNodes {
     /// exists.
     async fn adopt(&self, plan: &NodePlan) -> Result<(), ProcessError> {
         let mut last = "was already running".to_owned();
+        // `deed` returns the manifest's command line for an action, if it has one.
         let has = |action| self.system.deed(action, plan).is_some();
         if !self.is_ready(plan).await && has(AdminCommand::Start) {
             last = self.run(plan.node, START).await?;
@@ -168,6 +169,7 @@ impl NodeHost for RemoteNodes {
     fn last_lines(&self, node: Node) -> Vec<String> {
         let outputs = ["start", LOG].into_iter();
         let lines = outputs.filter_map(|what| Some(self.output(self.plan(node).ok()?, what)));
+        // Look at each file from its start, offset 0.
         lines.flat_map(|log| last_lines_of(&log, 0)).collect()
     }
 

@@ -41,6 +41,7 @@ pub enum CommandEnd {
 
 /// Runs any number of commands at the same time. Must be used within a tokio runtime.
 pub struct CommandRunner {
+    /// The helper process that kills the remaining processes if the harness is killed.
     guardian: Option<Arc<Guardian>>,
     spawner: Spawner,
 }
@@ -66,7 +67,8 @@ impl CommandRunner {
             // Close the input, so that a command that asks a question does not wait for the answer.
             drop(spawned.child.stdin.take());
 
-            // Any end is expected, so there are no events, and the number of a node means nothing.
+            // `ExitRequest::Try` makes any end expected, so there are no events, and the number of
+            // a node means nothing.
             let (start, events) = (spawned.log_start, mpsc::unbounded_channel().0);
             let guardian = self.guardian.clone();
             let child =

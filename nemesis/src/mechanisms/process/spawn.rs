@@ -2,6 +2,10 @@
 //!
 //! On Linux, `PR_SET_PDEATHSIG` fires when the starting *thread* ends, not its process. A thread of
 //! an async runtime's pool would take its nodes with it, so one long-lived thread starts them all.
+//!
+//! The *guardian* is a helper process that kills the remaining processes of nodes if the harness is
+//! killed. It finds them by their process group, and by their *mark*: an environment variable that
+//! they inherit.
 
 use std::fs::OpenOptions;
 use std::io::{self, Write};
@@ -93,6 +97,7 @@ fn spawn(
     let log_start = log.metadata()?.len();
 
     let mut builder = Command::new(&command.program);
+    // The standard input is a pipe from the harness, so a node can notice when the harness dies.
     builder
         .args(&command.arguments)
         .envs(&command.environment)
@@ -107,15 +112,20 @@ fn spawn(
     if let Some(clock) = &setup.clock {
         clock.give_to(&mut builder);
     }
+    // The interception of file calls can make them fail with `EINTR`. This library repeats them.
     if setup.disk.is_some() {
         retry::preload(&mut builder, &command.directory)?;
     }
 
+    // The child announces itself to the guardian through this pipe, before it runs its program. The
+    // harness confirms that below, with `guard`.
     let announcer = guardian.and_then(Guardian::announcer);
     if announcer.is_none() && !ENDS_WITH_PARENT {
         return Err(io::Error::other("it could outlive the harness"));
     }
     let sandbox = Sandbox::new(setup)?;
+    // Start the thread that answers the node's intercepted file calls, and get the seccomp filter
+    // for the child.
     let filter = setup.disk.as_ref().map(|disk| disk.serve()).transpose()?;
     // SAFETY: only async-signal-safe functions may run between fork and exec. These make a few
     // system calls and do not allocate.
@@ -136,6 +146,7 @@ fn spawn(
     if let Some(guardian) = guardian {
         match &child {
             Ok(child) => guardian.guard(child.id()),
+            // The program did not start, so withdraw the child's announcement.
             Err(_) => guardian.forget(),
         }
     }

@@ -33,7 +33,8 @@ const CONFIRM: Duration = Duration::from_secs(10);
 
 /// The longest wait for a node to stop, before `pause` tries again.
 const STOP_WAIT_MAX: Duration = Duration::from_millis(800);
-/// The longest time for which `pause` lets blocking children run between two attempts.
+/// The longest time for which `pause` lets blocking children run between two attempts. A child
+/// blocks its parent from stopping between `vfork` and `exec`.
 const RUN_TIME_MAX: Duration = Duration::from_millis(64);
 
 /// Starts and controls the node processes of one cluster.
@@ -43,6 +44,7 @@ const RUN_TIME_MAX: Duration = Duration::from_millis(64);
 pub struct Supervisor {
     nodes: Mutex<BTreeMap<Node, NodeEntry>>,
     events: mpsc::UnboundedSender<ExitEvent>,
+    /// The helper process that kills the nodes' remaining processes if the harness is killed.
     guardian: Option<Arc<Guardian>>,
     /// Allows one start at a time, so that no node starts twice.
     starting: tokio::sync::Mutex<()>,
@@ -166,6 +168,7 @@ impl Supervisor {
     pub fn last_lines(&self, node: Node) -> Vec<String> {
         let logs = self.nodes.lock().get(&node).map(NodeEntry::newest_logs);
         let beside = logs.into_iter().flatten();
+        // Look at each log file from its start, offset 0.
         let beside = beside.flat_map(|log| last_lines_of(&log, 0));
         let own = self.child(node).map(|child| child.last_lines());
         beside.chain(own.unwrap_or_default()).collect()
@@ -245,8 +248,8 @@ impl Processes for Supervisor {
     fn terminate(&self, node: Node, grace: Duration) -> ProcessFuture<'_, KillInfo> {
         Box::pin(async move {
             let pid = self.living(node)?.pid;
-            // A node whose stop signal is SIGKILL, for stopping the whole cluster, can still shut
-            // down individually.
+            // A manifest may name SIGKILL as its stop signal, for stopping the whole cluster. The
+            // `terminate` fault tests an orderly shutdown, so it uses SIGTERM then.
             let signal = match self.stop_signal(node) {
                 Signal::SIGKILL => Signal::SIGTERM,
                 own => own,
@@ -299,11 +302,13 @@ impl Processes for Supervisor {
         })
     }
 
+    /// Allows any end of the node, even a crash.
     fn may_end(&self, node: Node) -> Result<(), ProcessError> {
         self.living(node)?.expect(ExitRequest::Try);
         Ok(())
     }
 
+    /// Allows an orderly exit of the node, but no crash.
     fn may_exit(&self, node: Node) -> Result<(), ProcessError> {
         self.living(node)?.expect(ExitRequest::Stop);
         Ok(())
@@ -327,6 +332,7 @@ impl Processes for Supervisor {
         Box::pin(self.restart(node, ExitRequest::Nothing))
     }
 
+    /// Restarts a node that may refuse its data, so that any end is expected.
     fn restart_in_doubt(&self, node: Node) -> ProcessFuture<'_, u32> {
         Box::pin(self.restart(node, ExitRequest::Try))
     }
@@ -435,6 +441,7 @@ async fn until_dead(child: &NodeProcess) -> Result<KillInfo, ProcessError> {
     let exit = exit_of(child).await?;
     let gone = until_counts(&child.tree, CONFIRM, |seen| seen.processes == 0);
     gone.await.ok_or_else(|| unconfirmed(node, "dead"))?;
+    // An orderly exit that coincides with the kill is accepted too. Only a crash is an error.
     match exit.by_kill() || exit.in_order() {
         true => Ok(KillInfo { pid, exit }),
         // The process ended by itself just before.

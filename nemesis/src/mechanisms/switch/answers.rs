@@ -175,6 +175,8 @@ impl AnswerFault {
 
         let amount = self.strength.number();
         if self.kind == FaultKind::LostAnswers {
+            // Losing a response resets its connection, so only TCP data can be lost. Datagrams can
+            // only be delayed.
             let has_data = TcpSegment::parse(packet).is_some_and(|tcp| tcp.has_data(packet));
             if !has_data || rng.next_u32() % 100 >= amount {
                 return false;

@@ -1,4 +1,5 @@
-//! Creates network devices whose other end belongs to this process.
+//! Creates network devices whose other end belongs to this process. The *switch* is the thread of
+//! the harness that forwards all packets between the nodes.
 //!
 //! A *port* is this process's end of a device. There are two kinds, and both carry a
 //! `virtio_net_hdr` followed by an Ethernet frame.
@@ -7,7 +8,8 @@
 //! - `packet`: a pair of virtual Ethernet devices, whose far end is read through an AF_PACKET
 //!   socket. This kind needs no device file.
 //!
-//! No device uses ARP, so all its frames have its own Ethernet address, and only [`Port`] sees them.
+//! No device uses ARP, so each frame has the device's own Ethernet address as both source and
+//! destination. Only [`Port`] sees these frames.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Error, IoSlice, IoSliceMut, Read, Result, Write};
@@ -304,6 +306,7 @@ fn open_tap(name: &str, stays: bool) -> Result<File> {
 /// Creates a pair of virtual Ethernet devices, and returns a packet socket on the far end.
 fn open_packet(name: &str, address: Ipv4Addr, far_side: &OwnedFd) -> Result<File> {
     let far_name = format!("port{:x}", address.to_bits());
+    // An earlier network may have left a device with this name in the namespace.
     remove();
     create_veth(name, &far_name, far_side)?;
     within(far_side, || {

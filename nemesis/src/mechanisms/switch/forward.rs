@@ -1,6 +1,9 @@
 //! The forwarding thread of the packet switch, and the state that it shares with the faults. The
 //! thread reads packets from every node's port, applies the rules of their link, and writes them to
 //! the receiver.
+//!
+//! A *probe* is a datagram with which the harness tests whether a link is cut. A *call* is a TCP
+//! connection that one node has opened to another.
 
 use std::cmp::Reverse;
 use std::collections::binary_heap::PeekMut;
@@ -28,8 +31,9 @@ use crate::vocabulary::{Cut, Node};
 /// The number of packets that are read from one port before the other ports get a turn.
 const BURST: usize = 16;
 
-/// The precision with which the times of the clients' packets are kept. It is less than a process
-/// needs to start.
+/// The precision with which the times of the clients' packets are kept. The times show whether a
+/// user's test command has reached the nodes at all. A step is shorter than the start of a process,
+/// so it separates two commands that run in turn.
 const CLIENT_TIMES_STEP: Duration = Duration::from_millis(1);
 /// The maximum number of such times, which covers at least 100 s of steady traffic.
 const CLIENT_TIMES_MAX: usize = 100_000;
@@ -58,7 +62,8 @@ pub(super) struct FabricState {
     pub probes: BTreeMap<u64, Probe>,
     /// The times at which clients have sent something to a node.
     pub client_times: Vec<Instant>,
-    /// The links between nodes that share no network. Only probes pass, so faults still heal.
+    /// The links between nodes that share no network. Only probes pass, because a heal is verified
+    /// by a probe through each link.
     pub separated: BTreeSet<Link>,
 }
 
@@ -101,6 +106,7 @@ impl FabricState {
     ) -> Option<PacketFate> {
         let rules = self.links.get_mut(&link)?;
         self.answers.observe(link, packet);
+        // `times` is the number of copies to deliver, and `due` the end of their delay.
         let (times, due) = match rules.decide(packet, rng) {
             PacketFate::Passes(times, due) if !is_probe(packet) => (times, due),
             other => return Some(other),
@@ -252,6 +258,7 @@ impl SwitchFabric {
         // left over from the previous run.
         let source = packet::source_address(packet)?;
         let port = packet::destination_port(packet)?;
+        // The address of a node ends in its number, as in 10.77.0.N.
         let [network @ .., owner] = self.localhost_ports.read().get(&port)?.octets();
         if !source.is_loopback() && !source.octets().starts_with(&network) {
             return None;
@@ -263,6 +270,8 @@ impl SwitchFabric {
     /// it.
     fn send(&self, link: Link, packet: &mut [u8], queue: &mut DelayQueue) {
         let Link { from, to } = link;
+        // The sender has no power, or the connection is older than its power loss. Drop the packet,
+        // and reset that connection at the sender once its power is back.
         if !self.power.lock().may_send(link, packet) && !is_probe(packet) {
             let resets = self.power.lock().take_due_resets(from);
             resets.iter().for_each(|reset| self.write(from, reset));
@@ -273,6 +282,8 @@ impl SwitchFabric {
         if state.separated.contains(&link) && !is_probe(packet) {
             return;
         }
+        // Count only the packets that a client has caused, and not the kernel's bare
+        // acknowledgements.
         if from == HARNESS && packet::is_from_program(packet) {
             state.note_client_packet();
         }
@@ -356,6 +367,7 @@ impl SwitchFabric {
     }
 
     /// Allows large segments from a node unless a fault on one of its links selects single packets.
+    /// A large segment has up to 64 KiB, and would be many packets on a real network.
     pub fn pass_segments(&self, from: Node) {
         let Some(port) = self.ports.get(&from) else {
             return;

@@ -1,4 +1,5 @@
-//! Sends the packets for some ports of 127.0.0.1 through the switch.
+//! Sends the packets for some ports of 127.0.0.1 through the switch. The *switch* is the thread of
+//! the harness that forwards all packets between the nodes.
 //!
 //! Many small stores know their peers only as `localhost:7002`. A relay at that port would accept
 //! connections for a dead node, and acknowledge data during a cut. So the kernel routes these packets
@@ -36,12 +37,13 @@ const IFLA_INET_CONF: u16 = 1;
 const IPV4_DEVCONF_ACCEPT_LOCAL: u16 = 23;
 const IPV4_DEVCONF_ROUTE_LOCALNET: u16 = 26;
 
-/// Prepares the calling thread's namespace, whose address is `own`, for a port of localhost. Unless
-/// `is_owner` is true, packets for that port leave the namespace.
+/// Prepares the calling thread's namespace, whose address is `own`, for a port of localhost.
+/// `is_owner` is true for the node that listens at that port. In all other namespaces, packets for
+/// the port leave for the switch.
 pub fn add_port(own: Ipv4Addr, port: u16, is_owner: bool) -> Result<()> {
     allow_localhost_on_device()?;
-    // Ignore a failure. Containers have /proc/sys read-only, and only ports as high as gRPC's 50051
-    // need the reservation.
+    // Ignore a failure. Containers have /proc/sys read-only, and the kernel chooses only high ports
+    // for callers, so only a port such as gRPC's 50051 needs the reservation.
     let _ = reserve_port(port);
     if is_owner {
         return Ok(());

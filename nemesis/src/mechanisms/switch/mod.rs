@@ -67,7 +67,8 @@ use forward::SwitchFabric;
 /// The node number of the harness, whose port all clients share.
 const HARNESS: Node = 254;
 
-/// The port for probes. Nothing else uses it in these namespaces.
+/// The UDP port for *probes*, the datagrams with which the harness tests whether a link is cut.
+/// Nothing else uses it in these namespaces.
 const PROBE_PORT: u16 = 9;
 
 /// The network of one cluster. It is removed when this is dropped.
@@ -119,9 +120,12 @@ impl Switch {
         containers: &BTreeMap<Node, Option<Ipv4Addr>>,
     ) -> io::Result<Switch> {
         let kind = device::usable()?;
+        // The namespace that holds the switch's ends of the devices.
         let far_side = device::far_side(kind)?;
+        // Remove the harness's device from the previous run, if it is still there.
         device::remove();
 
+        // The harness's namespace outlives the run, so its device must not stay (`false`).
         let own = Port::open(kind, address_in(network, HARNESS), &far_side, false)?;
         let mut ports = BTreeMap::from([(HARNESS, own)]);
         let mut netns = BTreeMap::new();
@@ -137,6 +141,7 @@ impl Switch {
             };
             let making: Vec<_> = nodes.iter().map(make).collect();
             for (node, made) in nodes.iter().zip(making) {
+                // `room` is the node's network namespace.
                 let (room, port) = made
                     .join()
                     .map_err(|_| io::Error::other("a thread panicked"))??;
@@ -258,6 +263,7 @@ fn new_netns(
     unshare(CloneFlags::CLONE_NEWNET)?;
     let port = match gateway {
         Some(gateway) => Port::open_for_container(kind, address, far_side, gateway)?,
+        // The device stays (`true`) until the node's namespace is removed.
         None => Port::open(kind, address, far_side, true)?,
     };
     let probes = UdpSocket::bind((address, PROBE_PORT))?;
@@ -302,7 +308,9 @@ impl Network for Switch {
         self.fabric.set_power(node, is_on);
     }
 
+    /// Begins a fault on the link's traffic, or ends it if `level` is `None`.
     fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
+        // Faults on responses add up, so end an earlier one first. The new level then replaces it.
         if how.is_on_clients() {
             self.heal_answers(&[link], how);
             return level.map_or(Ok(()), |level| {
@@ -326,6 +334,8 @@ impl Network for Switch {
         let treated = self
             .fabric
             .with_rules(link, |rules| rules.netem.affected + rules.holds.affected);
+        // Of the faults on responses, only lost ones count here. `treated_answers` has the count
+        // for each kind.
         treated.unwrap_or_default() + self.treated_answers(link, FaultKind::LostAnswers)
     }
 

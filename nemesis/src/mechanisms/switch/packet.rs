@@ -1,5 +1,6 @@
-//! Reads and writes IPv4 and TCP packets, as far as the faults of the switch need it. Every packet
-//! begins with a `virtio_net_hdr`, which the IP header follows.
+//! Reads and writes IPv4 and TCP packets, as far as the faults of the switch need it. The *switch*
+//! is the thread of the harness that forwards all packets between the nodes. Every packet begins
+//! with a `virtio_net_hdr`, which the IP header follows.
 //!
 //! See RFC 9293, sections 3.1 (header) and 3.5.2 (resets).
 
@@ -39,7 +40,7 @@ pub fn source_address(packet: &[u8]) -> Option<Ipv4Addr> {
 }
 
 /// Returns the destination port of a TCP or UDP packet. Only the first fragment of a datagram has a
-/// port.
+/// port. This is not checked, so the result for a later fragment is meaningless.
 pub fn destination_port(packet: &[u8]) -> Option<u16> {
     let start = after_ip(packet)?;
     let port = packet.get(start + 2..start + 4)?;
@@ -50,8 +51,8 @@ pub fn destination_port(packet: &[u8]) -> Option<u16> {
 }
 
 /// Returns whether a packet is a multicast, or a broadcast to the subnet or to all hosts. The
-/// kernel's reports on its multicast groups do not count, because every port gets every group
-/// anyway.
+/// kernel's reports on its multicast groups do not count, because the switch sends every multicast
+/// to every node anyway.
 pub fn is_for_all(packet: &[u8]) -> bool {
     let Some(&[version, .., a, b, c, d]) = packet.get(IP..IP + 20) else {
         return false;
@@ -150,7 +151,8 @@ impl TcpSegment {
     }
 
     /// Returns whether the receiver needs this packet before `older`, which is of the same
-    /// connection.
+    /// connection. During a cut, the switch uses this to keep the first missing packet, which it
+    /// delivers at the heal.
     pub fn is_missed_before(self, packet: &[u8], older: &[u8]) -> bool {
         let Some(other) = TcpSegment::parse(older) else {
             return true;
@@ -161,12 +163,14 @@ impl TcpSegment {
                 ahead as i32 <= 0
             }
             // A packet with content comes before a bare acknowledgement. Of two acknowledgements,
-            // the newer wins.
+            // the newer wins. `speaks` is true if this packet has content, and `spoke` if the older
+            // one has.
             (speaks, spoke) => speaks || !spoke,
         }
     }
 
-    /// Copies the newer acknowledgement to an older packet, which would be refused otherwise.
+    /// Copies the newer acknowledgement to an older packet. The receiver would refuse a packet
+    /// whose acknowledgement is too far out of date.
     pub fn copy_ack(self, older: &mut [u8], packet: &[u8]) {
         let Some(other) = TcpSegment::parse(older) else {
             return;
@@ -252,6 +256,8 @@ impl TcpSegment {
     }
 
     fn fill_checksums(self, packet: &mut [u8]) {
+        // Clear `NEEDS_CHECKSUM` and the other offload flags, because the checksums will be
+        // complete.
         packet[..HEADER].fill(0);
         packet[IP + 10..IP + 12].fill(0);
         let checksum = !fold(sum(&packet[IP..self.start]));

@@ -65,8 +65,9 @@ impl PowerStates {
             return true;
         }
 
-        // The connection predates the power failure. Only the node's own reset may pass, once the
-        // power is back.
+        // The connection predates the power failure. Queue a reset to end it at the node, unless
+        // the packet is itself a reset, for which `reset` returns `None`. Only the node's own reset
+        // may pass, once the power is back.
         state
             .resets
             .extend(tcp.reset(packet).map(|reset| (connection, reset)));

@@ -1,4 +1,8 @@
 //! Decides what happens to the packets of one directed link.
+//!
+//! A cut stops all packets, resets their connections, or *mutes* the link: only acknowledgements
+//! pass, so that data still flows the other way. A *probe* is a datagram with which the harness
+//! tests whether a link is cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -19,11 +23,14 @@ use crate::vocabulary::{Cut, FaultKind, Strength};
 pub struct LinkRules {
     pub cuts: CutCounts,
     pub netem: Netem,
+    /// The state of the fault `held-links`. A *hold* delays one connection for a while, and other
+    /// traffic overtakes it.
     pub holds: LinkHolds,
     /// The hold of each connection, while `held-links` lasts.
     held_streams: BTreeMap<PortPair, StreamHold>,
     pub counters: Counters,
-    /// The number of connections that the sender has accepted from the receiver.
+    /// The number of connections that the sender has accepted from the receiver. They are counted
+    /// here because the packet that accepts a connection goes over this link.
     pub accepted: u64,
     /// The time at which TCP data last went over the open link.
     pub last_data: Option<Instant>,
@@ -69,6 +76,7 @@ impl LinkRules {
         self.netem.kinds().any(|how| how != FaultKind::Delay)
     }
 
+    /// Takes the packets that a cut has stopped and kept, which the switch delivers at the heal.
     pub fn take_held(&mut self) -> impl Iterator<Item = Vec<u8>> + use<> {
         self.reset.clear();
         std::mem::take(&mut self.stopped).into_values()
@@ -110,7 +118,8 @@ impl LinkRules {
         }
 
         let ports = match TcpSegment::parse(packet) {
-            // The other direction needs the acknowledgements to go on, and a handshake carries no message.
+            // The other direction needs the acknowledgements to go on, and a handshake carries no
+            // message. Unlike `has_data`, `has_content` also counts the end of a connection.
             Some(tcp) if !tcp.has_content(packet) || tcp.is_handshake(packet) => return None,
             Some(tcp) => tcp.connection(packet),
             // All datagrams for one port count as one connection.
@@ -169,6 +178,8 @@ impl LinkRules {
             return;
         };
         match self.stopped.get_mut(&tcp.connection(packet)) {
+            // Keep the earlier packet, with the newer acknowledgement, so that it is not out of
+            // date at the heal.
             Some(kept) if !tcp.is_missed_before(packet, kept) => tcp.copy_ack(kept, packet),
             Some(kept) => *kept = packet.to_vec(),
             None => {

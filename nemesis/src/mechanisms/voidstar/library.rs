@@ -1,8 +1,10 @@
-//! The library that appends the records of Antithesis's SDKs to their usual file. `nemesis/build.rs`
-//! compiles it.
+//! The library that appends the records of Antithesis's SDKs to their usual file.
+//! `nemesis/build.rs` compiles it. A container gets it in place of `libvoidstar.so`, which the SDKs
+//! load.
 //!
-//! Source of the names and their meanings: github.com/antithesishq/antithesis_stub. Coverage is of
-//! no use here, so each coverage hook asks the caller not to report again.
+//! Source of the names and their meanings: github.com/antithesishq/antithesis_stub. An instrumented
+//! program calls a *coverage hook* to report each edge of its code that it executes. Coverage is of
+//! no use here, so each hook asks the caller not to report again.
 
 #![no_std]
 
@@ -37,11 +39,12 @@ const SYS_GETRANDOM: c_long = 278;
 
 const INTERFACE_VERSION: u64 = 2;
 
-/// The longest time without a report that a caller can be granted: two fields of 20 bits.
+/// The largest *lease*, which is the number of times that the caller may execute an edge without a
+/// report. It has two fields of 20 bits: the hits granted, and the hits left.
 const LONGEST_LEASE: u64 = (1 << 40) - 1;
 
 /// The descriptor of the output file. It stays open, because the harness gives each `open` a file
-/// of its own.
+/// of its own, and one `open` per record would make a file per record.
 static OUTPUT: AtomicI32 = AtomicI32::new(-1);
 
 static LEASE_GENERATION: u64 = 0;
@@ -95,6 +98,8 @@ extern "C" fn fuzz_get_random() -> u64 {
 
 #[unsafe(no_mangle)]
 extern "C" fn init_coverage_module(_edges: usize, _symbols: *const c_char) -> usize {
+    // The offset for the module's edge numbers. It is unused here, and has the value that
+    // Antithesis's stub returns.
     1 << 32
 }
 

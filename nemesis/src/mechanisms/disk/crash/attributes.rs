@@ -10,7 +10,8 @@ use std::os::fd::AsRawFd;
 /// The values of a file's attributes, by name.
 pub type Attributes = BTreeMap<CString, Vec<u8>>;
 
-/// The attribute that marks a folder as hiding the folder of the same name in an image.
+/// The attribute with which the overlay file system of a container marks a folder as hiding the
+/// folder of the same name in the container's image.
 const OPAQUE: &CStr = c"user.overlay.opaque";
 
 /// Returns whether an attribute is tracked. Only the `user` namespace is: the others hold access

@@ -10,7 +10,8 @@
 //!                          ^ if the queue loses power here, job 7 is nowhere
 //! ```
 //!
-//! Such a point is recorded as an empty call of the node that loses power, like the end of a phase.
+//! Such a point is recorded as an empty call of the node that loses power. The end of the workload,
+//! which ends a *phase* of the recording, is recorded in the same way.
 
 use std::collections::BTreeSet;
 use std::mem::take;
@@ -23,12 +24,15 @@ impl Recording {
     ///
     /// Later calls move to other positions.
     pub fn add_points_at_foreign_syncs(&mut self, services: &[impl PartialEq]) {
-        // Take out the calls after the start, and push them back with the new points in between.
+        // The start is the time before the cluster began to serve. Take out the calls after it, and
+        // push them back with the new points in between.
         let later = self.calls.split_off(self.start_calls.unwrap_or(0));
         let phase_ends = take(&mut self.phase_ends);
         let mut unsynced_nodes = BTreeSet::new();
 
         for (place, call) in (self.calls.len()..).zip(later) {
+            // A call that is no sync has changed a file if it has steps, which are its changes to
+            // the disk.
             if call.is_sync {
                 unsynced_nodes.remove(&call.node);
                 for &node in &unsynced_nodes {

@@ -1,5 +1,8 @@
 //! An in-memory copy of the data folders of all nodes, and the smallest changes that can be applied
-//! to it. Recordings use these images to build the disks that a crash can leave.
+//! to it.
+//!
+//! A *recording* is the list of the nodes' file calls, each split into such changes, which it calls
+//! *steps*. It applies some of the steps to an image to build a disk that a crash can leave.
 
 use std::collections::BTreeMap;
 use std::ffi::{CString, OsString};
@@ -56,7 +59,7 @@ pub enum Change {
 pub struct NameChange {
     pub folder: InodeId,
     pub name: OsString,
-    /// The file that has the name now, or `None` if the name is removed.
+    /// The file that the name means from now on, or `None` if the name is removed.
     pub meaning: Option<InodeId>,
 }
 
@@ -101,7 +104,8 @@ impl InodeTable {
         self.next_id - 1
     }
 
-    /// Copies the inodes that were added only to `other`. Returns whether any of them has data.
+    /// Copies the inodes that were added only to `other`. Returns whether any of them has data,
+    /// which no recorded write explains.
     pub fn copy_new(&mut self, other: &InodeTable) -> bool {
         let mut has_data = false;
         for (_, inode) in other.by_id.range(self.next_id..) {
@@ -254,6 +258,8 @@ impl DiskImage {
     /// folder.
     pub(super) fn import(&mut self, path: &Path) -> io::Result<InodeId> {
         let about = fs::symlink_metadata(path)?;
+        // A recording may have dropped a deleted file from the table, while `linked` still has its
+        // id.
         let known = self.linked.get(&FileId::of(&about));
         if let Some(id) = known.filter(|id| self.inodes.by_id.contains_key(id)) {
             return Ok(*id);
@@ -378,6 +384,7 @@ impl DiskImage {
                 let last = inode.overwritten(*size, &EMPTY[(size % PAGE) as usize..]);
                 inode.size = *size;
                 inode.pages.split_off(&(size / PAGE));
+                // Only the start of the range matters here. It selects the page.
                 self.apply(id, &Change::Page(*size..*size, Page::new(&last)));
             }
             Change::Names(names) => {

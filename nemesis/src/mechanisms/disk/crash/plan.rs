@@ -1,6 +1,11 @@
 //! The order in which the disks that a crash can leave are tried.
 //!
-//! There is rarely time for all disks, so the plan goes in rounds: each crash point gets one disk,
+//! A *crash point* is a position between two calls of a recording. A *change*, or *step*, is the
+//! smallest part of a call that can be lost, and is identified by its index in `Recording::steps`.
+//! A *model* here is a `DiskModel`: the rules for what a crash can lose. The strongest, `Kill`,
+//! loses nothing. `Ext4`, `Zeros` and `Posix` each allow more losses.
+//!
+//! There is rarely time for all disks, so the plan goes in passes: each crash point gets one disk,
 //! then each gets another. A point first loses all its unsynced changes, then singles out one
 //! change at a time, and ends with all combinations. After unsynced writes to the pages `a`, `b`
 //! and `c` of one file, it loses:
@@ -221,10 +226,14 @@ pub(super) fn draw_loss(
 fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) -> Vec<usize> {
     let points = calls.filter(|&place| {
         let call = &recording.calls[place];
+        // A point before another service's sync is an empty call, so look at the real call behind
+        // it.
         let is_at_sync = recording.calls[recording.next_real_call(place)].is_sync;
         // A kill is tried before every call, and a power loss only before a sync or at the end of a
         // phase.
         let is_wanted = weakest == DiskModel::Kill || is_at_sync || recording.is_phase_end(place);
+        // A call without a time is a change that was found in a mapped file. The time of a crash
+        // there would be unknown.
         is_wanted && call.time.is_some()
     });
     let mut points: Vec<_> = points.collect();
@@ -299,7 +308,8 @@ impl CrashPlan<'_> {
 
         CrashPlan {
             points: points.len(),
-            // Mapped memory has more states than the comparisons have seen.
+            // A call without a time is a change in a mapped file, found by comparing the file with
+            // the recording. Such a file may have had further states between two comparisons.
             is_exhaustive: recording.calls.iter().all(|call| call.time.is_some()),
             recording,
             models,
@@ -310,8 +320,8 @@ impl CrashPlan<'_> {
         }
     }
 
-    /// Keeps only the crash points of the nodes at these positions. Each round of disks takes one
-    /// group of nodes after the other.
+    /// Keeps only the crash points of the nodes at these positions. Each pass through the points
+    /// takes one group of nodes after the other.
     #[must_use]
     pub fn for_groups(mut self, groups: &[Vec<usize>]) -> Self {
         let calls = &self.recording.calls;
@@ -380,8 +390,8 @@ impl Iterator for CrashPlan<'_> {
             };
             self.queue.push_back(point);
 
-            // A stronger model may allow the same disk. Report the strongest, because a store is
-            // checked against that model.
+            // A stronger model may allow the same disk. Report the strongest, because a store that
+            // claims to survive only that model must survive this disk too.
             let mut models = self.models.iter();
             if let Some(rules) = models.find(|rules| self.is_allowed(rules, &crash)) {
                 crash.model = rules.model;

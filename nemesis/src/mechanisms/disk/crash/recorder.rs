@@ -1,4 +1,7 @@
 //! Begins and ends recordings, and checks them against the real files.
+//!
+//! A *recording* lists the file calls of all nodes. A *crash point* is a position in it at which a
+//! crash is simulated. A *phase* ends with the workload, or with a node's process.
 
 use std::fs;
 use std::io;
@@ -67,6 +70,7 @@ impl CallRecorder {
             folders,
             latest: first.clone(),
             first,
+            // The number lets a delayed sync notice that its recording has been replaced.
             generation: recording.generation + 1,
             ..Recording::default()
         };
@@ -91,7 +95,8 @@ impl CallRecorder {
         Ok(())
     }
 
-    /// Returns a note for the user, if a call was refused since the recording began or ended.
+    /// Returns a note for the user, if a node was refused io_uring or Linux AIO since the recording
+    /// began or ended. Their writes cannot be recorded.
     pub fn refusal(&self) -> Option<&'static str> {
         let recording = self.lock();
         recording
@@ -108,9 +113,11 @@ impl CallRecorder {
     pub fn assume_sync(&self) {
         let mut recording = self.lock();
         recording.compare_watched();
+        // A file whose content no call explains is harmless once everything counts as synced.
         recording.unexplained_file = None;
         for node in 0..recording.folders.len() {
             let began = recording.begin_call(node, "sync what the first start wrote".to_owned());
+            // Sync all files (`None`), in their whole length.
             recording.sync(None, 0..u64::MAX, began);
         }
     }
@@ -166,6 +173,8 @@ impl CallRecorder {
 fn find_lasting_difference(recording: &mut Recording) -> io::Result<Option<PathBuf>> {
     let mut difference = Ok(None);
     for _ in 0..READS_MAX {
+        // First add the changes that no call shows: writes to mapped files, and the files that a
+        // container's overlay has copied from its image.
         recording.compare_watched();
         recording.adopt_all_copies();
         difference = find_difference(recording);

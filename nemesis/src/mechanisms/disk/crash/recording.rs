@@ -1,5 +1,8 @@
 //! Records the calls of all nodes in one order, and splits each into its smallest changes.
 //!
+//! `tribunal crashes` keeps a full recording. A run keeps an *account* for each node instead: a
+//! recording that is reduced to the node's unsynced changes, which a power loss may discard.
+//!
 //! A *call* is a system call of a node, and a *step* is a change that reaches the disk completely
 //! or not at all. A crash happens between two calls, and loses steps. For a new file `log`:
 //!
@@ -46,8 +49,8 @@ pub struct Recording {
     pub calls: Vec<RecordedCall>,
     /// The number of calls before the cluster began to serve.
     pub start_calls: Option<usize>,
-    /// Notes for the user about the limits of the recording, each with the first file that it
-    /// concerns.
+    /// Notes for the user about the limits of the recording. Each has the first file that it
+    /// concerns, as an example to show.
     pub notes: BTreeMap<&'static str, Option<PathBuf>>,
     /// The first call that found a file whose content had arrived without recorded calls.
     pub unexplained_call: Option<String>,
@@ -56,10 +59,11 @@ pub struct Recording {
     pub(super) stage: RecordingStage,
     /// The positions in `calls` that mark the end of a phase.
     pub(super) phase_ends: BTreeSet<usize>,
-    /// The positions in `calls` that mark a crash point before a sync of another node.
+    /// The positions in `calls` that mark a crash point before a sync of another node. That node
+    /// may rely on a change that this node has not synced.
     pub(super) foreign_syncs: BTreeSet<usize>,
-    /// The recorded files by their identity on the real disk. This finds an open file that has
-    /// since lost its name.
+    /// The files that the recording has met, by their identity on the real disk. This finds an open
+    /// file that has since lost its name.
     pub(super) met: BTreeMap<FileId, InodeId>,
     pub(super) steps: Vec<Step>,
     /// The folders before the first call, and later files as they were created.
@@ -152,6 +156,7 @@ impl Recording {
         }
         let path = file.path()?;
         let named = self.find(node, &path).or_else(|| {
+            // A container's overlay may have copied the file from the image, which no call shows.
             self.adopt_copies(node, &path);
             self.find(node, &path)
         });
@@ -245,6 +250,7 @@ impl Recording {
 
     /// Adds a crash point after all calls of a node so far.
     pub(super) fn add_phase_end(&mut self, node: usize) {
+        // A crash point lies before a call, so the end needs a call that changes nothing.
         self.begin_call(node, String::new());
         self.phase_ends.insert(self.calls.len() - 1);
     }
@@ -287,8 +293,10 @@ impl Recording {
     /// Records a write that the node is about to make.
     pub(crate) fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
         // Write to a watched file here too. Otherwise the next comparison could come before the
-        // node's write, and undo it in the recording. An append is awaited instead, because it must
-        // not happen twice.
+        // node's write, and undo it in the recording.
+        //
+        // Leave an append to the node, because its data would be appended twice. The caller waits
+        // until the file has grown.
         let is_inside = offset + bytes.len() as u64 <= self.size(id);
         if let Some(watched) = self.watched.get(&id)
             && is_inside
@@ -313,6 +321,7 @@ impl Recording {
     /// Records a write within one page. Its data and the new size can be lost separately.
     fn add_page(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
         let end = offset + bytes.len() as u64;
+        // True if a failed sync had dropped this page, which the write makes dirty again.
         let was_dropped = self.redirty(id, offset / PAGE);
         let inode = &self.latest.inodes[id];
         let page = inode.overwritten(offset, bytes);
@@ -337,6 +346,7 @@ impl Recording {
         // The kernel writes the page at the cut again.
         if self.redirty(id, size / PAGE) {
             let page = Page::new(self.latest.inodes[id].page(size / PAGE));
+            // The step needs a range that identifies the page at the cut. One byte is enough.
             self.add_step(Some(id), Change::Page(size..size + 1, page));
         }
     }
@@ -372,6 +382,8 @@ impl Recording {
         self.latest.inodes.add(inode)
     }
 
+    /// Sets the owner of a file. Owners have no steps, so only `first` needs it: every disk after a
+    /// crash is built from that image.
     pub(crate) fn set_owner(&mut self, id: InodeId, owner: Option<Owner>) {
         self.first.inodes[id].owner = owner;
     }
@@ -390,6 +402,8 @@ impl Recording {
     /// start, it counts as synced.
     pub(crate) fn import(&mut self, path: &Path) -> Option<InodeId> {
         let id = self.latest.import(path);
+        // Keep the inodes of both images in step. If a new file already has data, no recorded call
+        // explains it.
         if self.first.inodes.copy_new(&self.latest.inodes) {
             let call = self.calls.last().map(|call| call.text.clone());
             self.note_unexplained(path, call.unwrap_or_default());

@@ -47,6 +47,7 @@ impl Recording {
 
         // Take the names from a disk that has lost nothing. Deleted files get no name.
         let intact = self.disk_after(&CrashState::with_nothing_lost(crash.call));
+        // An empty path for each node's data folder makes the listed paths relative.
         for (path, id) in intact.list(&vec![PathBuf::new(); self.folders.len()]) {
             if let Some(file) = files.get_mut(&id) {
                 file.name = path.display().to_string();

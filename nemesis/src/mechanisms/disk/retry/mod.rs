@@ -1,5 +1,8 @@
 //! Hides the `EINTR` that the interception of calls causes.
 //!
+//! The harness intercepts a node's file calls with seccomp: the call waits, while the harness
+//! receives a *notice* of it and decides.
+//!
 //! Linux never lets a signal interrupt a write or sync on a disk (`man 7 signal`). But it does
 //! interrupt a call that waits for the harness to receive its notice, if the signal's handler has
 //! no `SA_RESTART`, and the harness cannot prevent that. The call has not begun then. So the node

@@ -1,6 +1,9 @@
 //! The library that repeats interrupted calls on files. `nemesis/build.rs` compiles it, and the
 //! node's processes load it before the C library (`LD_PRELOAD`).
 //!
+//! A signal can interrupt a call while it waits for the harness, which intercepts it. Programs do
+//! not expect `EINTR` from a disk, so this library hides it.
+//!
 //! All these functions take at most six integers or pointers, which x86_64 and aarch64 pass in
 //! registers. So one signature serves for all of them.
 
@@ -64,8 +67,9 @@ fn find_real(known: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
     known.load(Relaxed)
 }
 
-/// Repeats a function while it fails with `EINTR`, unless `can_wait` says that a signal may really
-/// interrupt this call.
+/// Repeats a function while it fails with `EINTR`. `can_wait` returns true if the call can block
+/// even without the harness, as on a pipe. A signal may really interrupt such a call, so it is not
+/// repeated.
 unsafe fn repeat(real: *mut c_void, arguments: Arguments, can_wait: fn(Arguments) -> bool) -> isize {
     let [a, b, c, d, e, f] = arguments;
     // SAFETY: the program has called this function with these arguments.
@@ -75,6 +79,8 @@ unsafe fn repeat(real: *mut c_void, arguments: Arguments, can_wait: fn(Arguments
         let errno_before = *errno;
         loop {
             let result = real(a, b, c, d, e, f);
+            // Many of these functions return an `int`, which leaves the upper half of the register
+            // undefined.
             if result as c_int != -1 || *errno != EINTR {
                 return result;
             }

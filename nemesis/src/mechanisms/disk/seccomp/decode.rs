@@ -1,5 +1,5 @@
-//! Sorts system calls into the kinds that a fault can affect or wait for. Their effect on a disk is
-//! handled in `recorded`.
+//! Sorts system calls into the kinds that a fault can affect or wait for. The neighbouring module
+//! `recorded` tracks their effect on the disk.
 
 use std::path::Path;
 
@@ -57,7 +57,8 @@ impl SystemCall {
         })
     }
 
-    /// Classifies the call for the faults on a node with this data folder.
+    /// Classifies the call for the faults on a node. `data` is the node's data folder, which shows
+    /// whether a `syncfs` concerns the node's disk.
     pub(super) fn decode(self, data: &Path) -> FileCall {
         if let Some(scope) = self.sync_scope() {
             return self.decode_sync(scope, data);
@@ -102,6 +103,7 @@ impl SystemCall {
                 if self.number != libc::SYS_writev && arguments[3] as i64 >= 0 {
                     write.at = Some(arguments[3]);
                 }
+                // `length` may be a lower bound, so assume one byte if the parts cannot be read.
                 write.length = self.vector_length().unwrap_or(1);
             }
             libc::SYS_sendfile => write.length = arguments[3],
@@ -110,8 +112,8 @@ impl SystemCall {
                 write.at = Some(arguments[2]);
                 write.length = arguments[3];
             }
-            // The other modes of `fallocate`, such as punching a hole, count as writes that need no
-            // space.
+            // The other modes of `fallocate`, such as punching a hole, count as writes of length 0,
+            // which need no space. Their offset does not matter.
             libc::SYS_fallocate => write.at = Some(0),
             _ => return None,
         }

@@ -1,5 +1,6 @@
 //! Routes each intercepted call. Faults decide on the call first, and the recorder gets the calls
-//! that they let pass.
+//! that they let pass. The *recorder* tracks the node's changes to its files, to work out which
+//! disks a crash can leave.
 
 use std::collections::BTreeMap;
 use std::thread::{self, Scope};
@@ -50,21 +51,27 @@ impl Dispatcher<'_> {
         if let Some(reply) = self.take_missed_reply(call) {
             return self.reply(&notice, reply);
         }
+        // Writes through io_uring or Linux AIO cannot be intercepted, so the disk may refuse to set
+        // them up. A ring is optional if the program is known to work without it.
         if [libc::SYS_io_uring_setup, libc::SYS_io_setup].contains(&call.number) {
             return self.reply(&notice, disk.answer_async_setup(call.opens_optional_ring()));
         }
-        // Skip the decoding if no fault or count needs it.
+        // Skip the decoding unless a fault selects calls, or the disk counts them.
         if !disk.is_choosing_calls() {
             return self.finish(notice, CallReply::Continue, threads);
         }
 
         let kind = call.decode(&disk.data);
+        // The `First` decision never blocks. `Wait` means that a fault holds the call back at its
+        // trigger point (`Held`), or delays it.
         let decision = match (call.decode_name_change(), kind) {
             (Some(change), _) if disk.is_awaited(&change) => CallReply::Wait(CallPhase::Held),
             (_, FileCall::Other) => CallReply::Continue,
             _ => disk.answer(kind, CallPhase::First),
         };
         if let CallReply::Wait(phase) = decision {
+            // In this phase, `answer` blocks until the wait is over, and then gives the final
+            // decision.
             threads.spawn(move || self.finish(notice, disk.answer(kind, phase), threads));
         } else {
             self.finish(notice, decision, threads);
@@ -82,12 +89,14 @@ impl Dispatcher<'_> {
             return self.reply(&notice, decision);
         };
         let (call, recorder) = (SystemCall::of(&notice), &*recorded.recorder);
+        // Such a write changes no file, so there is nothing to record.
         if call.writes_to_socket_or_pipe() {
             return self.reply(&notice, decision);
         }
 
         let mut current = NodeCall::new(call, recorded.node, recorder);
         let reply = match (decision, call.sync_scope()) {
+            // The recorder performs some calls itself, and then returns their result as the reply.
             (CallReply::Continue, None) => current.record().unwrap_or(decision),
             (CallReply::Continue, Some(scope)) => {
                 let reply = current.reply_to_sync(&scope, recorder);
@@ -132,7 +141,7 @@ impl Dispatcher<'_> {
             return None;
         }
         let (earlier, reply) = missed.remove(&call.process)?;
-        // Registers that a call does not use may differ.
+        // Registers that a call does not use may differ, so compare only the first three arguments.
         let is_repeated =
             earlier.number == call.number && earlier.arguments[..3] == call.arguments[..3];
         is_repeated.then_some(reply)

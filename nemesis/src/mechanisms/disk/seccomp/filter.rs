@@ -20,6 +20,7 @@ const OWN_ARCH: u32 = 0xc000_003e;
 #[cfg(not(target_arch = "x86_64"))]
 const OWN_ARCH: u32 = 0xc000_00b7;
 
+/// The flags of `pwritev2` with which a write also syncs its data.
 pub(super) const SYNCS_AT_ONCE: c_int = libc::RWF_DSYNC | libc::RWF_SYNC;
 
 /// A system call, and the uses of it that are intercepted.
@@ -78,6 +79,7 @@ pub(super) fn calls_on_names() -> Vec<WatchedCall> {
         WatchedCall(libc::SYS_openat2, Uses::All),
     ];
 
+    // `ON_NAMES` lists calls such as `renameat`, and `LEGACY` their older forms, such as `rename`.
     let others = LEGACY.iter().map(|legacy| legacy.0);
     let others = others.chain(ON_NAMES.map(|on_names| on_names.0));
     calls.extend(others.map(|number| WatchedCall(number, Uses::All)));

@@ -1,8 +1,10 @@
-//! Translates system calls for a [`CallRecorder`].
+//! Translates system calls for a [`CallRecorder`], which tracks the nodes' changes to their files.
+//! Its recording shows which disks a crash can leave.
 //!
 //! A seccomp notice comes before its call, and nothing reports the result. So the harness performs
-//! writes and calls on names itself, and passes the kernel's result on. It assumes that the other
-//! calls succeed, and compares the files with the recording before it builds a disk.
+//! writes and *calls on names* (renames, links, deletions and new folders) itself, and passes the
+//! kernel's result on. It assumes that the other calls succeed, and compares the files with the
+//! recording before it builds a disk.
 
 mod attributes;
 mod caller;
@@ -39,7 +41,8 @@ const NO_SYNC: &str = "sync_file_range does not count as a sync, as its manual p
 
 const WAITS: c_int = SYNC_FILE_RANGE_WAIT_AFTER as c_int;
 
-/// The calls to record in addition to writes, syncs, and calls on names and attributes.
+/// The calls to record in addition to writes, syncs, and calls on names and attributes. The first
+/// number in a condition is the position of the argument to test.
 const RECORDED: &[WatchedCall] = &[
     WatchedCall(SYS_ftruncate, Uses::All),
     WatchedCall(SYS_truncate, Uses::All),
@@ -57,6 +60,7 @@ pub(super) struct NodeCall<'a> {
     call: SystemCall,
     node: usize,
     recording: MutexGuard<'a, Recording>,
+    /// The file that the node is about to make longer with its own write, if any.
     growing: Option<GrowingFile>,
 }
 
@@ -79,7 +83,11 @@ fn reply_with(result: nix::Result<c_long>) -> CallReply {
 impl NodeCall<'_> {
     pub fn new(call: SystemCall, node: usize, recorder: &CallRecorder) -> NodeCall<'_> {
         let mut recording = recorder.lock();
+        // In a run, the recording is an *account* of only the unsynced changes, which begins at the
+        // node's first call.
         recording.open_account();
+        // This thread is making another call, so any copy that the kernel was doing for it has
+        // ended.
         recording.end_copies_of(call.process);
         NodeCall {
             call,
@@ -91,6 +99,8 @@ impl NodeCall<'_> {
 
     /// Finishes the work that can wait until the caller has its reply.
     pub fn end(mut self) {
+        // Keep the lock until the append has happened, so that appends reach the file in the
+        // recorded order.
         if let Some(file) = &self.growing {
             file.await_size();
         }
@@ -119,6 +129,7 @@ impl NodeCall<'_> {
     pub fn record(&mut self) -> Option<CallReply> {
         let call = self.call;
         let file = call.file(0);
+        // No recording is in progress.
         if self.recording.is_idle() {
             return None;
         }
@@ -131,6 +142,8 @@ impl NodeCall<'_> {
 
         match call.number {
             SYS_truncate => {
+                // In a container, first make the overlay copy the file from the image. The path is
+                // argument 0.
                 self.copy_up(CWD, 0);
                 let path = call.path_in(CWD, 0).canonicalize().ok()?;
                 let id = self.recording.find(self.node, &path)?;
@@ -201,6 +214,7 @@ impl NodeCall<'_> {
         let path = self.call.followed_path(0)?;
         self.copy_up(self.call.arguments[0], 1);
         let name = self.recording.name_of(self.node, &path)?.display();
+        // Add the file to the recording if it has come from an image or from outside the node.
         self.recording.adopt_copies(self.node, &path);
 
         let is_deleted = is_whiteout_at(&path);

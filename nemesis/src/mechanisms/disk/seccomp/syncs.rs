@@ -100,7 +100,8 @@ fn synced_part(mapping: FileMapping, addresses: Range<u64>) -> Option<MappedRang
 
 /// Returns whether a file is on the file system that holds a folder.
 pub(super) fn is_on_file_system_of(file: OpenFile, folder: &Path) -> bool {
-    // An overlay syncs the file system of its upper layer.
+    // An overlay syncs the file system of its upper layer, and a layered path lies in the node's
+    // data folder.
     if file.path().is_some_and(|path| is_layered(&path)) {
         return true;
     }

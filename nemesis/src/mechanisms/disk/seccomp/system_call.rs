@@ -122,8 +122,9 @@ impl SystemCall {
         }
     }
 
-    /// Returns the resolved path in the argument after position `folder`. A symbolic link at its
-    /// end is not followed.
+    /// Returns the resolved path in the argument after position `folder`. Unlike in `path_in`,
+    /// `folder` is the position of the argument with the descriptor. A symbolic link at the end of
+    /// the path is not followed.
     pub fn resolved_path(self, folder: usize) -> Option<PathBuf> {
         if let Some((view, path)) = self.resolved_in_container(folder) {
             return Some(view.outside(&path));
@@ -192,6 +193,8 @@ impl SystemCall {
         Some(process.join("fd").join(rest))
     }
 
+    /// Reads the path in an argument from the caller's memory. The result is empty if it cannot be
+    /// read.
     pub fn read_path(self, argument: usize) -> PathBuf {
         let mut text = [0; libc::PATH_MAX as usize];
         let memory = File::open(format!("/proc/{}/mem", self.process));

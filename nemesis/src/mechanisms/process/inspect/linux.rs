@@ -1,9 +1,10 @@
 //! Finds the processes of a node in `/proc`.
 //!
 //! A node consists of all descendants of its command, whatever their group or session: PostgreSQL
-//! gives each of its processes a separate session. The node's first process adopts orphans
-//! (`sandbox`), so every chain of parents leads to it while it lives. Processes with the node's
-//! mark in their environment, or in the node's own network namespace, belong to the node too.
+//! gives each of its processes a separate session. The node's first process is a subreaper, which
+//! adopts orphans, so every chain of parents leads to it while it lives. Processes with the node's
+//! *mark*, an environment variable, belong to the node too. So do those in its own network
+//! namespace.
 //!
 //! Process ids are reused. So a process is identified by its id and start time, and signalled
 //! through a pidfd.
@@ -102,7 +103,8 @@ impl ProcessTree {
         stopped.for_each(|process| process.send(Signal::SIGCONT));
     }
 
-    /// Continues the processes that may keep their parent from stopping.
+    /// Continues the processes that may keep their parent from stopping. After `vfork`, a parent
+    /// cannot stop until its child has called `exec`.
     pub fn unblock_parents(&self) {
         let is_halted = |process: &ProcStat| process.threads().all(|it| is_stopped(it.state));
         for child in select_blocking_children(self.living(), is_halted) {
@@ -206,6 +208,7 @@ impl ProcessTree {
         (self.namespace).is_some_and(|namespace| own().is_ok_and(|own| own.ino() == namespace))
     }
 
+    /// Returns whether a process has the node's mark in its environment.
     fn has_marked(&self, process: &ProcStat) -> bool {
         let environment = || fs::read(format!("/proc/{}/environ", process.pid));
         process.started >= self.since

@@ -25,6 +25,8 @@ pub(in crate::process) struct ProcessTree {
 }
 
 impl ProcessTree {
+    /// Creates the tree of a node whose first process has the id `first`, which is also the id of
+    /// its group. Only Linux uses the node's network namespace and its mark.
     pub fn new(first: u32, _: Option<&OwnedFd>, _: String) -> ProcessTree {
         ProcessTree {
             group: first,
@@ -32,10 +34,13 @@ impl ProcessTree {
         }
     }
 
+    /// Records that the first process was reaped. The id of its group may be reused, so no more
+    /// signals are sent.
     pub fn release(&self) {
         self.released.store(true, Ordering::Relaxed);
     }
 
+    /// Does nothing. Linux records the descendants here, but macOS only looks at the group.
     pub fn scan(&self) {}
 
     pub fn send(&self, signal: Signal) {
@@ -48,7 +53,9 @@ impl ProcessTree {
         false
     }
 
-    /// Continues all stopped processes, because their parents are not known on macOS.
+    /// Continues the processes that may keep their parent from stopping, as a child does between
+    /// `vfork` and `exec`. That means all stopped processes, because their parents are not known on
+    /// macOS.
     pub fn unblock_parents(&self) {
         self.resume();
     }

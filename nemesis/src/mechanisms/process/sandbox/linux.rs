@@ -16,7 +16,8 @@ use nix::unistd::{Pid, User, getegid, geteuid, getpid, getppid, write};
 
 use crate::mechanisms::process::NodeSetup;
 
-/// True if nodes die with the thread that started them, even without the guardian.
+/// True if nodes die with the thread that started them. Otherwise they depend on the *guardian*, a
+/// helper process that kills them when the harness dies.
 pub(in crate::mechanisms::process) const ENDS_WITH_PARENT: bool = true;
 
 const NOBODY: u32 = 65534;

@@ -1,5 +1,5 @@
-//! The environment of a node on macOS. There are no namespaces, and only the guardian ends nodes
-//! when the harness dies.
+//! The environment of a node on macOS. There are no namespaces. When the harness dies, only the
+//! *guardian* ends the nodes: a helper process that outlives the harness.
 
 use std::io;
 use std::process::Command;

@@ -77,13 +77,15 @@ impl PrivateMachine {
         mount(Some(copy), folder, NONE, MsFlags::MS_BIND, NONE)?;
 
         unshare(CloneFlags::CLONE_NEWNET)?;
+        // Bring the loopback device up, with no further flags.
         device::set_up("lo", 0)?;
         loopback::prefer_cluster_of(address);
         Ok(machine)
     }
 
     /// Gives this thread shared memory that ends with the machine. A server that is killed leaves
-    /// its segments behind, and cannot find them again from another disk.
+    /// its segments behind. The next server starts from another copy of the disk, so it cannot find
+    /// them to remove them.
     ///
     /// `folder` stays visible, even if it is in `/dev/shm`.
     pub fn isolate_shared_memory(&self, folder: &Path) -> io::Result<()> {

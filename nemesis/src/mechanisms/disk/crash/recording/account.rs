@@ -1,15 +1,19 @@
-//! An *account* is the recording of one running node, reduced to the changes that are not safe yet.
-//! A power loss in a run uses it to discard unsynced data.
+//! A *recording* lists the file calls of nodes, split into their smallest changes (*steps*). An
+//! *account* is the recording of one running node, reduced to the changes that are not *safe* yet,
+//! which means durable. A power loss in a run uses it to discard unsynced data.
 //!
-//! The images of an account have every name and size, but only the *saved* pages: the pages that a
-//! call is about to overwrite, cut off or delete. All other pages are equal on every possible disk,
-//! so they stay in the real files.
+//! An *image* is an in-memory copy of the data folder. The images of an account have every name and
+//! size, but only the *saved* pages: the pages that a call is about to overwrite, cut off or
+//! delete. All other pages are equal on every possible disk, so they stay in the real files.
 //!
 //! ```text
 //!   first: the disk  ──  steps: the unsynced changes  ──>  latest: the real files
 //! ```
 //!
-//! The methods here do nothing for the recording of `crashes`, which has all pages.
+//! A *write-back* applies the safe steps to `first`, and drops them. A *watched* file changes
+//! without calls, as a mapped file does, and is *followed* by comparing it with the account.
+//!
+//! The methods here do nothing for the full recording of `tribunal crashes`, which has all pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -33,7 +37,8 @@ pub(crate) struct Account {
     pub(super) saved: BTreeMap<InodeId, BTreeSet<u64>>,
     /// The pages that count as clean after a failed sync, although the disk lacks them.
     pub(super) dropped: BTreeSet<(InodeId, u64)>,
-    /// The files whose former content could not be saved, so that the current call cannot be lost.
+    /// The files whose former content could not be saved. The current call cannot be undone without
+    /// that content, so these files must count as synced.
     pub(super) unsaved: Vec<InodeId>,
     /// The name of a file that was too large to follow, and so has lost nothing.
     pub(super) unfollowed: Option<String>,
@@ -43,7 +48,8 @@ pub(crate) struct Account {
     /// The number of saved pages outside watched files. Each write-back recounts it, and each newly
     /// saved page adds to it.
     pub(super) pages_held: usize,
-    /// The number of steps that the last write-back left.
+    /// The number of steps that the last write-back left. This count and the next two decide when
+    /// the next clean-up is due, by the growth since the last.
     pub(super) steps_left: usize,
     /// The number of watched files that the last search for unused watches left.
     pub(super) watched_left: usize,
@@ -87,11 +93,13 @@ impl Recording {
     /// Opens the account, with the current files counting as safe. Every call tries this, because a
     /// node may create its data folder itself.
     pub(crate) fn open_account(&mut self) {
+        // An account that is not idle is open already.
         if !self.is_account() || !self.is_idle() {
             return;
         }
 
         let mut image = self.first.clone();
+        // Import only names and sizes, and no pages.
         image.is_outline = true;
         if let Ok(root) = image.import(&self.folders[0]) {
             image.roots.push(root);
@@ -104,6 +112,8 @@ impl Recording {
     /// Lets all changes until the node's next call count as safe.
     pub(crate) fn close_account(&mut self) {
         let has_changes = self.has_changes();
+        // Keep the note of a file whose content no call explains. The next power loss must still
+        // report it.
         let unexplained_file = self.unexplained_file.take();
         *self = Recording::new_account(self.folders[0].clone());
         self.account().has_changes = has_changes;
@@ -139,6 +149,7 @@ impl Recording {
             self.first.inodes[id].size = about.len();
             self.latest.inodes[id].size = about.len();
         }
+        // If the file is watched, record where the real file differs from `latest`.
         self.compare(id);
     }
 
@@ -157,6 +168,7 @@ impl Recording {
 
         let Ok(pages) = File::open(path).and_then(|file| read_pages(&file, numbers)) else {
             account.unsaved.push(id);
+            // `path` may be a descriptor's link in `/proc`, so report the file's real name.
             self.unexplained_file = Some(fs::read_link(path).unwrap_or(path.to_owned()));
             return;
         };
@@ -173,9 +185,12 @@ impl Recording {
     /// Saves the data that a call is about to cut off or delete. If there is too much, the call
     /// reaches the disk at once, as any call may.
     pub(crate) fn save_from(&mut self, id: InodeId, path: &Path, offset: u64) {
+        // A symbolic link has a `target`, and no pages to save.
         if !self.is_account() || self.latest.inodes[id].target.is_some() {
             return;
         }
+        // Note the permissions now, because a deleted file must get them back if the deletion is
+        // lost.
         if !path.is_symlink() {
             self.copy_permissions(id, path);
         }

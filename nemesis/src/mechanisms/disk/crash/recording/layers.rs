@@ -1,8 +1,10 @@
 //! Adds the files that an overlay has copied from an image into a data folder.
 //!
 //! No call creates such a copy. A program cannot tell the copy from the original, so the recording
-//! treats it as present from the beginning. An account does the same with every file that comes
-//! from outside its node.
+//! treats it as present from the beginning.
+//!
+//! An *account* is the recording of one running node, reduced to its unsynced changes. It does the
+//! same with every file that comes from outside its node.
 
 use std::fs;
 use std::path::Path;
@@ -48,19 +50,21 @@ impl Recording {
         }
     }
 
-    /// Returns the entry of `folder` for `path`. If only the real folder has it, adds it to both
-    /// images first.
+    /// Returns the entry of `folder` for `path`. If only the real folder has it, first adds it to
+    /// both of the recording's copies of the disk, `first` and `latest`.
     fn find_or_adopt(&mut self, folder: InodeId, path: &Path) -> Option<InodeId> {
         let name = path.file_name()?;
         if let Some(id) = self.latest.inodes[folder].entries.get(name) {
             return Some(*id);
         }
+        // Skip a path that does not exist, and sockets and pipes.
         if !is_kept_at(path) {
             return None;
         }
 
-        // The program that put the file there may have synced it, so no earlier step may undo its
-        // name.
+        // The program that put the file there may have synced it, so a power loss must not remove
+        // it. That could happen if an unsynced step has changed the folder or its name, so count
+        // the folder as synced.
         if self.is_account() && self.find_renamed_files().contains(&folder) {
             self.sync_files([folder]);
         }

@@ -1,5 +1,9 @@
 //! Applies a power failure to the real files of a dead node. The node's *account*, which is the
-//! recording of its unsynced changes, says which disks are possible.
+//! recording of its unsynced changes, says which disks are possible. An account has only one node,
+//! whose position is 0.
+//!
+//! *Saved* pages are those whose earlier content the account has kept. *Dropped* pages are those
+//! that a failed sync has marked as clean, although the disk lacks them.
 
 mod in_place;
 #[cfg(all(test, target_os = "linux"))]
@@ -60,10 +64,12 @@ impl Recording {
         extent: LossExtent,
         rng: &mut FaultRng,
     ) -> io::Result<DiskLoss> {
+        // The account is still closed if the node has made no call.
         self.open_account();
         self.compare_with_files();
 
         let mut loss = DiskLoss::default();
+        // A mapped or copied file was too large to compare with the account, so it loses nothing.
         if let Some(name) = &self.account().unfollowed {
             let limit = READ_MAX >> 20;
             loss.untested = Some(format!(
@@ -76,6 +82,7 @@ impl Recording {
         }
 
         let mut result = Ok(());
+        // An account stays idle only if `open_account` could not read the data folder.
         if !self.is_idle() {
             let crash = self.draw_crash(extent, rng);
             let disk = self.disk_after(&crash);
@@ -100,10 +107,13 @@ impl Recording {
         for id in Vec::from_iter(self.watched.keys().copied()) {
             self.unwatch(id);
         }
+        // Drop the steps that are already durable, and add the files that came from outside the
+        // node.
         self.write_back();
         self.adopt_all_copies();
 
-        // Another program may have filled a file that the node has only created.
+        // Another program may have filled a file that the node has only created. Give every file
+        // whose name has changed an entry in `saved`, so that its size is compared below.
         for id in self.find_renamed_files() {
             self.account().saved.entry(id).or_default();
         }
@@ -127,6 +137,8 @@ impl Recording {
     fn forget_missing(&mut self, id: InodeId, path: &Path) {
         self.begin_call(0, String::new());
         self.set_names(0, &[(path, None)]);
+        // A file with content was certainly created, so another program has deleted it. Its content
+        // is gone, so the deletion must not be undone.
         if self.size(id) > 0 {
             self.sync_files([id]);
         }
@@ -156,6 +168,7 @@ impl Recording {
     /// with zeros.
     fn draw_crash(&mut self, extent: LossExtent, rng: &mut FaultRng) -> CrashState {
         let torn_start = self.steps.len();
+        // If the power failed during a write, add that write, of which only the first part arrives.
         let torn_rest = self.add_torn_write(rng).unwrap_or(torn_start);
         self.add_phase_end(0);
         let call = self.calls.len() - 1;
@@ -195,6 +208,8 @@ impl Recording {
         if length < 2 {
             return None;
         }
+        // Keep the present content of the pages that the write covers, because a part of the write
+        // is lost.
         self.refresh(id, &path);
         self.save(id, &path, offset..offset + length);
 

@@ -2,8 +2,10 @@
 //!
 //! Such a file is *watched*: it is compared with the recording before every call of any node. Each
 //! page that differs becomes a call of its own. The time of that call is unknown, so no crash is
-//! planned there. An account compares the file only before a call on the same file, and at a power
-//! failure.
+//! planned there.
+//!
+//! An *account* is the recording of one running node, reduced to its unsynced changes. It compares
+//! the file only before a call on the same file, and at a power failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -74,7 +76,9 @@ impl Recording {
             .write(!self.is_account())
             .open(path)
             .ok()?;
+        // An account follows a file only if the whole file, from offset 0, is small enough to read.
         let is_followed = !self.is_account() || is_small(&file, 0);
+        // Any page may change without warning, so save the present content of all pages.
         if is_followed {
             self.refresh(id, path);
             self.save(id, path, 0..u64::MAX);
@@ -156,6 +160,7 @@ impl Recording {
     /// Counts the changes of a watched file as synced, until this thread makes its next call.
     pub(crate) fn begin_synced_copy(&mut self, id: InodeId, thread: u32) {
         self.compare(id);
+        // Record the pending changes of watched files, and get the time of this call.
         let time = self.catch_up();
         if let Some(watched) = self.watched.get_mut(&id) {
             watched.synced_copies.insert(thread, time.start);
@@ -207,6 +212,7 @@ impl Recording {
         {
             let time = *copy_began..Instant::now();
             self.add_call(*node, format!("sync that copy to {name}"), Some(time));
+            // The sync covers all steps so far.
             self.sync(Some(id), first.offset..last.offset + PAGE, self.steps.len());
         }
     }

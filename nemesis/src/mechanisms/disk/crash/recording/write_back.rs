@@ -1,6 +1,10 @@
 //! Keeps an account small. An *account* is the recording of a running node's unsynced changes. A
-//! *write-back* applies the safe steps to the account's disk image, and frees the pages that no
-//! other step needs.
+//! *step* is one smallest change, and is *safe* once a sync has made it durable. A *write-back*
+//! applies the safe steps to the account's disk image, and frees the pages that no other step
+//! needs.
+//!
+//! A *watched* file changes without calls, as a mapped file does. It is also *followed* if it is
+//! small enough to compare with the account.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -28,7 +32,10 @@ impl Recording {
         let Some(account) = &mut self.account else {
             return;
         };
+        // The former content of these files could not be saved. Their changes cannot be undone, so
+        // they must count as synced.
         let unsaved = take(&mut account.unsaved);
+        // `steps_left` is the number of steps that the last write-back left.
         let is_due =
             self.steps.len() >= 2 * account.steps_left + BATCH || self.calls.len() >= HELD_MAX;
         let is_full = self.steps.len() + account.pages_held > HELD_MAX;
@@ -53,6 +60,7 @@ impl Recording {
     /// writes back.
     pub(super) fn sync_files(&mut self, files: impl IntoIterator<Item = InodeId>) {
         for id in files {
+            // An account has only node 0, and its calls need no description.
             let began = self.begin_call(0, String::new());
             self.sync(Some(id), 0..u64::MAX, began);
         }
@@ -96,6 +104,7 @@ impl Recording {
     }
 
     fn find_safe_steps(&self) -> Vec<bool> {
+        // A power loss in a run always uses this model.
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let mut are_safe = Vec::from_iter((0..self.steps.len()).map(|step| rules.is_safe(step)));
 
@@ -121,6 +130,8 @@ impl Recording {
             if let Change::Names(changes) = &step.change {
                 for change in changes {
                     files.insert(change.folder);
+                    // `meaning` is the file that gets the name. The next line adds the file that
+                    // had it.
                     files.extend(change.meaning);
                     files.extend(self.first.inodes[change.folder].entries.get(&change.name));
                 }
@@ -139,6 +150,8 @@ impl Recording {
         // Files in `whole` keep all their saved pages. Other files keep only those in `pages`.
         let mut whole = self.find_renamed_files();
         whole.extend(&followed);
+        // A failed sync has marked the dropped pages as clean, although the disk lacks them. They
+        // must stay.
         let mut pages = self.account().dropped.clone();
         for step in &self.steps {
             match (step.inode, &step.change) {
@@ -186,6 +199,7 @@ impl Recording {
 
         self.first.inodes.by_id.retain(|id, _| kept.contains(id));
         self.latest.inodes.by_id.retain(|id, _| kept.contains(id));
+        // `met` maps the identities of real files to recorded files.
         self.met.retain(|_, id| kept.contains(id));
         let account = self.account();
         account.saved.retain(|id, _| kept.contains(id));

@@ -1,4 +1,5 @@
-//! Performs and records changes of extended attributes.
+//! Performs and records a node's changes of extended attributes. The harness makes the intercepted
+//! call itself, because seccomp would not tell it whether the node's own call succeeds.
 
 use super::names::c_path;
 use super::*;
@@ -20,11 +21,13 @@ const VALUE_MAX: u64 = 65_536;
 
 #[allow(non_upper_case_globals)]
 impl NodeCall<'_> {
-    /// Sets or removes an attribute, and records that if it succeeds.
+    /// Sets or removes an attribute, and records that if it succeeds. Returns `None` if the call is
+    /// left to the kernel, unrecorded.
     pub(super) fn change_attribute(&mut self) -> Option<CallReply> {
         let [_, _, address, length, flags, _] = self.call.arguments;
         let name = c_path(&self.call.read_path(1))?;
         let is_set = SETS.contains(&self.call.number);
+        // Only attributes in the `user` namespace are tracked.
         if !is_kept(&name) || is_set && length > VALUE_MAX {
             return None;
         }
@@ -46,6 +49,7 @@ impl NodeCall<'_> {
         if result.is_ok() {
             let verb = if is_set { "set" } else { "remove" };
             let file = self.name(&fs::read_link(&path).unwrap_or(path));
+            // Begin a call in the recording, with this description.
             self.begin(format!("{verb} {} of {file}", name.to_string_lossy()));
             self.recording.set_attribute(id, name, value);
         }
@@ -58,6 +62,8 @@ impl NodeCall<'_> {
             return Some((self.find_open()?, self.call.file(0).proc_link()));
         }
 
+        // In a container, first make the overlay copy the file from the image. The path is argument
+        // 0, relative to the working directory.
         self.copy_up(CWD, 0);
         let path = self.call.path_in(CWD, 0);
         // A symbolic link cannot have the attributes that are tracked.

@@ -1,5 +1,6 @@
-//! Performs a call with the user and the groups of the process that has made it. The servers in
-//! containers change their user, and must own the files that they create.
+//! Lets the harness perform an intercepted call with the user and the groups of the node's process
+//! that has made it. The servers in containers change their user, and must own the files that they
+//! create.
 
 use super::*;
 use crate::disk::crash::Owner;

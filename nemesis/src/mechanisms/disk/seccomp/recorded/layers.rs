@@ -1,5 +1,6 @@
-//! Prepares calls on the files of a container image. Such a file is in no data folder until it
-//! changes, and the overlay *copies it up* into its upper layer.
+//! Prepares intercepted calls on the files of a container image, so that the neighbouring modules
+//! can record them for simulated crashes. Such a file is in no data folder until it changes, and
+//! the overlay *copies it up* into its upper layer.
 
 use std::os::unix::fs::lchown;
 
@@ -8,7 +9,8 @@ use crate::disk::container::{ContainerView, is_layered};
 
 impl NodeCall<'_> {
     /// Makes an overlay copy up the file in an argument, or else its folder, before the call would.
-    /// The recording then has the copy as a file that was always there.
+    /// The recording then has the copy as a file that was always there. `folder` is the descriptor
+    /// at which a relative path starts.
     pub(super) fn copy_up(&mut self, folder: u64, argument: usize) {
         if let Some((view, path)) = self.call.in_container(folder, argument) {
             self.copy_up_resolved(&view, &view.resolve(&path));
@@ -21,10 +23,12 @@ impl NodeCall<'_> {
             return;
         }
 
-        // Any change of metadata makes the overlay copy the file up, even a `lchown` that changes
+        // `outside` is the file's path in the upper layer, which exists only after the copy. Any
+        // change of metadata makes the overlay copy the file up, even a `lchown` that changes
         // nothing.
         if outside.symlink_metadata().is_err() {
             let touch = |path: &Path| lchown(view.through_mounts(path), None, None);
+            // If neither the file nor its folder can be touched, there is nothing to copy.
             let _ = touch(inside).or_else(|_| touch(inside.parent().unwrap_or(inside)));
         }
         self.recording.adopt_copies(self.node, &outside);

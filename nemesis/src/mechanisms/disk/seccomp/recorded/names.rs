@@ -1,4 +1,6 @@
-//! Performs and records calls on names: renames, links, deletions and new folders.
+//! Performs and records a node's calls on names: renames, links, deletions and new folders. The
+//! harness intercepts the calls of a node with seccomp, and records them to work out which disks a
+//! crash can leave. It makes these calls itself, to learn their result.
 
 use std::ffi::{CString, OsStr};
 use std::fs::Permissions;
@@ -8,8 +10,9 @@ use super::*;
 use crate::disk::container::ContainerView;
 
 impl NodeCall<'_> {
-    /// Performs a call on names, and records it if it succeeds. `folders` holds the positions of
-    /// the call's folder arguments, each of which is followed by a path.
+    /// Performs a call on names, and records it if it succeeds. Returns `None` if the call is left
+    /// to the kernel. `folders` holds the positions of the call's folder arguments, each of which
+    /// is followed by a path.
     pub(super) fn change_names(&mut self, verb: &str, folders: &[usize]) -> Option<CallReply> {
         let paths = folders.iter().map(|at| self.call.resolved_path(*at));
         let paths: Vec<_> = paths.collect::<Option<_>>()?;
@@ -20,18 +23,23 @@ impl NodeCall<'_> {
         if names.is_empty() {
             return None;
         }
+        // If the data folder itself is renamed or deleted, the recording of a run starts afresh, so
+        // there is nothing to record.
         if self.call.number != SYS_mkdirat && self.recording.close_if_moved(&paths) {
             return None;
         }
         let text = format!("{verb} {}", names.join(" to "));
 
+        // In a container, make the overlay copy the files from the image first, so that the
+        // recording knows them.
         for folder in folders {
             if let Some((view, path)) = self.call.resolved_in_container(*folder) {
                 self.copy_up_resolved(&view, &path);
             }
         }
 
-        // Find the file that each path names before the call.
+        // Find the file that each path names before the call. Add it if it has come from an image,
+        // note it if no call explains it, and remember its identity in case it loses its name.
         let mut before = Vec::new();
         for path in &paths {
             self.recording.adopt_copies(self.node, path);
@@ -77,11 +85,12 @@ impl NodeCall<'_> {
         self.recording.find_open(self.node, file)
     }
 
-    /// Records the file that each path names after a call, given the files that the paths named
-    /// before it.
+    /// Records the *meaning* of each path after a call: the file that it names, or none. `before`
+    /// has the files that the paths named before the call.
     fn record_meanings(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
         let (node, recording) = (self.node, &mut *self.recording);
-        // After an exchange, or a rename to another name of the same file, both names exist.
+        // The real folder decides below whether a name still exists. After an exchange, or a rename
+        // to another name of the same file, both names do.
         let mut meanings = Vec::new();
         // Pair each path with the former file of the other path. The source of a link does not
         // change.

@@ -1,4 +1,8 @@
-//! Records a sync for each file that the kernel would have synced.
+//! Records a sync for each file that the kernel would have synced. The harness intercepts the calls
+//! of a node with seccomp, and records them to work out which disks a crash can leave.
+//!
+//! `tribunal crashes` keeps a full recording. A run keeps an *account*, which has only the unsynced
+//! changes.
 
 use std::ops::Range;
 
@@ -28,7 +32,8 @@ pub struct PendingSync {
 }
 
 impl PendingSync {
-    /// Sleeps for the duration of a sync, and then records it.
+    /// Sleeps for the duration of a sync, and then records it. A response that wrongly does not
+    /// wait for the sync can reach its client in the meantime.
     pub fn finish_later(self, recorder: &CallRecorder, node: usize) {
         thread::sleep(SYNC_TIME);
         let mut recording = recorder.lock();
@@ -60,6 +65,7 @@ impl NodeCall<'_> {
     /// Records a sync, or returns it if it must take some time first.
     pub fn record_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
         let sync = self.begin_sync(scope)?;
+        // Only while the cluster serves clients can an early response overtake the sync.
         if self.recording.is_serving() {
             return Some(sync);
         }
@@ -68,6 +74,7 @@ impl NodeCall<'_> {
     }
 
     pub fn record_failed_sync(&mut self, scope: &SyncScope) {
+        // `find_open` returns the recorded file behind the call's descriptor.
         if let (SyncScope::File(_), Some(id)) = (scope, self.find_open()) {
             self.recording.drop_dirty_pages(id);
         }
@@ -135,7 +142,8 @@ impl NodeCall<'_> {
             Some(id) => id,
             None => self.synced_elsewhere(path, self.is_on_data_device(path))?,
         };
-        // `mprotect` may have made the mapping writable since it was created.
+        // `mprotect` may have made the mapping writable since it was created. Writes to memory
+        // cause no calls, so the file must be compared with the recording from now on.
         if range.is_writable && self.recording.find(self.node, path) == Some(id) {
             self.recording.watch(self.node, id, name.clone(), path);
             self.recording.note_mapping(id, self.call.whole_process());
@@ -157,6 +165,8 @@ impl NodeCall<'_> {
     fn synced_elsewhere(&mut self, path: &Path, shares_file_system: bool) -> Option<InodeId> {
         if self.recording.name_of(self.node, path).is_some() {
             let call = format!("sync {}", self.name(path));
+            // If no recorded call has created the file, this notes that the recording is
+            // incomplete.
             self.recording.check_is_known(self.node, path, &call);
         } else if path.is_file() {
             let note = self.recording.notes.entry(OUTSIDE);
@@ -166,6 +176,7 @@ impl NodeCall<'_> {
         if !shares_file_system {
             return None;
         }
+        // The placeholder is an empty file without a name, so its mode does not matter.
         Some(self.recording.create(0))
     }
 }

@@ -1,4 +1,6 @@
-//! Performs and records writes.
+//! Performs and records the writes of a node. The harness intercepts the calls of a node with
+//! seccomp, and records them to work out which disks a crash can leave. It makes a write itself
+//! where it can, to learn the result.
 
 use super::*;
 use crate::disk::calls::{EMPTY, PAGE};
@@ -111,24 +113,28 @@ impl NodeWrite {
 }
 
 impl NodeCall<'_> {
-    /// Performs a write, and records the part that the kernel accepted. Where the harness cannot
-    /// use the node's descriptor, the call continues, and is assumed to succeed.
+    /// Performs a write, and records the part that the kernel accepted. Returns the reply for the
+    /// node, or `None` if the call continues to the kernel. That happens where the harness cannot
+    /// use the node's descriptor, and the write is then assumed to succeed.
     pub(super) fn write(&mut self) -> Option<CallReply> {
         let file = self.call.file(0);
         let id = self.find_open()?;
         let write = NodeWrite::read(self.call)?;
         let name = self.name(&file.path()?);
-        // Give a response that the node may have just sent time to reach its client.
+        // Give a response that the node may have just sent time to reach its client. A crash before
+        // this write then counts as coming after the acknowledgement.
         if self.recording.may_have_answered() {
             thread::sleep(SYNC_TIME / 2);
         }
 
+        // Record the pending changes of mapped files, and get the time of this call.
         let time = self.recording.catch_up();
         let (open_flags, position) = file.flags_and_position()?;
         self.recording.refresh(id, &file.proc_link());
         let size_before = self.recording.size(id);
         let offset = write.start(open_flags, position, size_before);
         let mut bytes = write.bytes();
+        // Keep the pages that the write will replace, so that a power loss can restore them.
         self.recording
             .save(id, &file.proc_link(), offset..offset + bytes.len() as u64);
 
@@ -153,7 +159,8 @@ impl NodeCall<'_> {
         let size = bytes.len() as u64;
         let text = format!("write {size} bytes at {offset} of {name}");
         self.recording.add_call(self.node, text, Some(time));
-        // With a result, the harness has performed the write. Otherwise the node is about to.
+        // With a result, the harness has performed the write, which only has to be recorded.
+        // Otherwise the node is about to, and `write` also updates a mapped file in advance.
         if result.is_some() {
             self.recording.add_pages(id, offset, &bytes);
         } else {
@@ -187,7 +194,8 @@ impl NodeCall<'_> {
         Some(())
     }
 
-    /// Lets the kernel copy into a file. A later comparison finds the data.
+    /// Lets the kernel copy into a file. The call does not show the data, so the file is compared
+    /// with the recording at later calls.
     pub(super) fn copy(&mut self) -> Option<()> {
         let id = self.watch_target()?;
         let (flags, _) = self.call.target().flags_and_position()?;

@@ -1,5 +1,6 @@
-//! Changes the real files in place, so that they match a disk that the node's account allows. The
-//! files cannot be written from scratch, because the account lacks most of their pages.
+//! Changes the real files in place, so that they match a disk that a power failure could leave. The
+//! node's *account*, the recording of its unsynced changes, supplies that disk. The files cannot be
+//! written from scratch, because the account lacks most of their pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
@@ -17,12 +18,14 @@ const WAITING_ROOM: &str = ".tribunal-power-failure";
 impl Recording {
     /// Restores the content of the real files to that of `disk`, and then their names.
     pub(super) fn put_in_place(&mut self, disk: &DiskImage) -> io::Result<()> {
+        // The pages that unsynced calls have touched, by file. Only these can differ from `disk`.
+        // The account is closed afterwards, so they can be taken.
         let saved = std::mem::take(&mut self.account().saved);
         let before = BTreeMap::from_iter(self.latest.list(&self.folders));
         let after = BTreeMap::from_iter(disk.list(&self.folders));
 
-        // Skip files that `disk` does not have. A file that has left the data folder may still be a
-        // hard link to one of them.
+        // Skip files that `disk` does not have. Such a file may have a hard link outside the data
+        // folder, whose content must not change.
         let kept = BTreeSet::from_iter(after.values());
         for (path, id) in before.iter().filter(|(_, id)| kept.contains(id)) {
             let inode = &disk.inodes[*id];
