@@ -35,6 +35,7 @@ impl Budget {
     /// target.
     pub fn least(&self, kind: FaultKind, target: Target, nodes: usize) -> usize {
         match target.sizes(nodes) {
+            // A rolling fault hits all nodes, but only one at a time.
             _ if target == Target::Rolling || self.once.contains(&kind) => 1,
             Some(sizes) => *sizes.start(),
             None => 0,
@@ -52,8 +53,9 @@ impl Budget {
     }
 
     /// Like `exceeded`, but the limit of a kind in `by_themselves` counts only faults of that kind.
-    /// All faults that end processes count as one kind here, because each loses the memory of its
-    /// nodes.
+    /// A contract uses this to limit, say, the nodes that lose their memory, however many are cut
+    /// off. All faults that end processes count as one kind here, because each loses the memory of
+    /// its nodes.
     pub fn exceeded_apart(
         &self,
         faults: &[ScheduledFault],
@@ -116,6 +118,7 @@ impl Budget {
                 (Targets::Role(_) | Targets::Rolling, _) => others += 1,
                 (Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_), _) => others += 1,
                 (Targets::Nodes(_), Some(Shape::Bridge)) => others += cut_off(Shape::Bridge, nodes),
+                // A list of links has no side that is cut off, so every end counts.
                 (Targets::Nodes(ends), Some(Shape::Links)) => named.extend(ends),
                 // Either side of a partition may be named. The smaller side is the one that is
                 // away.

@@ -29,6 +29,7 @@ pub(crate) struct CheckedFault {
 pub(crate) struct FaultPlan {
     pub at: Duration,
     pub after: Option<TriggerEvent>,
+    /// The call that must come before the calls that `after` counts, with the pattern for its file.
     pub since: Option<(FileAction, Pattern)>,
     pub lasts: Duration,
     pub targets: Targets,
@@ -61,10 +62,12 @@ pub(crate) fn validate(mut written: ScheduledFault, nodes: usize) -> Result<Chec
     refuse_foreign_options(&written)?;
     let file = read_file_pattern(&written)?;
 
-    // A wrong strength is reported before wrong targets, and any other wrong option after them.
+    // The order of these checks only decides which error a user sees: a wrong strength comes before
+    // wrong targets, and any other wrong option after them.
     if kind.strengths().is_some() {
         Strength::read(&mut written, nodes)?;
     }
+    // A partition's targets depend on its shape, so `Fault::read` checks them.
     if !has_shape {
         check_targets(kind, &written.targets)?;
     }
@@ -134,7 +137,8 @@ fn read_file_pattern(written: &ScheduledFault) -> Result<Option<Pattern>, String
     parse_file_pattern(file).map(Some)
 }
 
-/// Validates `since`, the call on names that must come before the calls that a fault counts.
+/// Validates `since`: the creation, rename or deletion that must come before the calls that a fault
+/// counts.
 fn read_precursor(written: &ScheduledFault) -> Result<Option<(FileAction, Pattern)>, String> {
     let Some(since) = &written.since else {
         return Ok(None);

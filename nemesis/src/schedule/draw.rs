@@ -12,9 +12,10 @@
 //! Then each fault gets its nodes and options ([`kind`]), so that it fits next to the others
 //! ([`placement`]).
 //!
-//! One fault of each kind is *sure*: it must be in the schedule. It names its nodes unless only
-//! roles are allowed, and no overlapping fault can take them away. Sure faults are placed first.
-//! Other faults are placed by time, and left out if no node is free.
+//! One fault of each kind is *sure*: it must be in the schedule. It names its nodes, because a role
+//! may be vacant during the run, and uses a role only if the options allow nothing else. No
+//! overlapping fault can take its nodes away. Sure faults are placed first. Other faults are placed
+//! by time, and left out if no node is free.
 
 mod coverage;
 mod kind;
@@ -37,7 +38,7 @@ use crate::vocabulary::{FaultKind, Node};
 /// Generates a schedule. The same seed and options give the same schedule.
 ///
 /// Every requested kind of fault occurs at least once, or the error says why not. All faults are
-/// healed before the quiet time at the end.
+/// healed before the *quiet time*, the last part of the workload, which has no faults.
 pub fn draw(seed: u64, options: &ScheduleOptions) -> Result<Schedule, DrawError> {
     generate(seed, options, &[Place::cluster(options)])
 }
@@ -45,6 +46,7 @@ pub fn draw(seed: u64, options: &ScheduleOptions) -> Result<Schedule, DrawError>
 /// Generates the faults of all places. `common` has the kinds, the pace and the limit for all
 /// nodes.
 fn generate(seed: u64, common: &ScheduleOptions, places: &[Place]) -> Result<Schedule, DrawError> {
+    // First allow (`true`) rolling faults, which hit all nodes one after the other.
     match fill_schedule(seed, common, prepare_kinds(seed, common, places, true)?) {
         // Rolling faults need all nodes for long, so there may be room without them.
         Err(DrawError::NoRoom { .. }) => {
@@ -89,11 +91,14 @@ fn fill_schedule(
     mut kinds: Vec<KindDraw>,
 ) -> Result<Schedule, DrawError> {
     let mut rng = FaultRng(stream(seed, "nemesis/turns"));
+    // The guard is the time for which nodes recover after a fault. All places have the same, unless
+    // turns replace it.
     let guard = kinds.first().map_or(0, |it| it.place.guard_ms());
     let (mut slots, guard) = turns::draw(&kinds, &mut rng).unwrap_or((Vec::new(), guard));
     slots.extend(draw_timelines(&mut kinds));
     for (index, kind) in kinds.iter_mut().enumerate() {
         let count = slots.iter().filter(|slot| slot.kind == index).count();
+        // Tell the kind how many faults it has for hitting every node.
         kind.coverage.expect_faults(count);
     }
 
@@ -117,6 +122,7 @@ fn fill_schedule(
     Ok(Schedule {
         seed,
         faults,
+        // The caller adds the last fault, which takes a minority away at the end.
         last: None,
     })
 }
@@ -178,6 +184,7 @@ fn draw_timelines(kinds: &mut [KindDraw]) -> Vec<TimeSlot> {
     }
 
     for slot in slots.iter_mut().filter(|slot| slot.sure) {
+        // A sure fault first tries to roll through all nodes, which takes more time.
         kinds[slot.kind].lengthen(slot);
     }
     slots

@@ -92,7 +92,8 @@ impl TriggerEvent {
     }
 }
 
-/// A call that changes names, after which a fault begins to count its own calls. Written as
+/// A creation, rename or deletion after which a fault begins to count the calls for its trigger
+/// point. This can aim at the first sync after a snapshot is created. Written as
 /// `{"call": "create", "file": "snap/tmp*"}`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -112,6 +113,7 @@ pub enum AwaitedLeader {
     Node(Node),
 }
 
+// Serialises the type as text, through `Display` and `FromStr`.
 as_typed!(AwaitedLeader);
 
 impl fmt::Display for TriggerEvent {

@@ -27,6 +27,7 @@ impl LastFault {
     /// kind is suitable, or `count` is 0.
     pub fn draw(seed: u64, kinds: &[FaultKind], nodes: Node, count: usize) -> Option<LastFault> {
         let mut rng = FaultRng(stream(seed, "nemesis/last"));
+        // The default kinds are kill, pause and partition. Each can keep nodes away until the heal.
         let mut can_stay = kinds.to_vec();
         can_stay.retain(|kind| FaultKind::DEFAULT.contains(kind));
         if can_stay.is_empty() || count == 0 {
@@ -65,7 +66,8 @@ impl LastFault {
 
         let (now, long, targets) = (Duration::ZERO, Duration::from_secs(3600), &self.targets);
         let mut fault = super::ScheduledFault::new(self.fault, now, long, targets.clone());
-        // Clients are already paused at this point.
+        // `quiet` pauses the clients for one last write before a kill. Clients are already paused
+        // at this point, so it only adds that write.
         fault.quiet = self.fault.has_option(FaultOption::Quiet);
         fault.shape = self
             .fault

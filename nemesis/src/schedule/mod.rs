@@ -34,8 +34,11 @@
 //!
 //! The targets of a partition are the nodes on one side, or the node that keeps its links in a
 //! `bridge`. `isolate-leader` needs `"leader"`, and `isolate-coordinator` needs `"coordinator"`. A
-//! `crash` can name a kind of message or record, as in `{"after":"send:vote-reply","ordinal":1}`.
-//! A partition with `"links": [["n1","n2"]]` needs neither shape nor targets. With a `lag` such as `"50ms"`, the other targets die later.
+//! partition with `"links": [["n1","n2"]]` needs neither shape nor targets.
+//!
+//! A `crash` can name a kind of message or record, as in `{"after":"send:vote-reply","ordinal":1}`.
+//! When the first target has crashed, the others are killed: at once, or after a `lag` such as
+//! `"50ms"`.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -95,7 +98,8 @@ pub struct Schedule {
 pub struct FaultWindow {
     /// The limit for faults on nodes and links, which is the start of the quiet time at the end.
     pub quiet: Duration,
-    /// The limit for requests to the cluster, which disturb little.
+    /// The limit for the faults that only ask the cluster for a change, and so disturb little:
+    /// `membership`, `transfer` and `compact`.
     pub end: Duration,
 }
 
@@ -255,14 +259,17 @@ impl Schedule {
     }
 
     /// Returns the time until which a fault may wait for a role, or for its request to take effect.
-    /// A fault that begins then lasts half of its time. It ends when the next fault needs its
-    /// targets, or when there is no more room.
+    ///
+    /// A fault that begins late is shortened to half of its length. It must be over when the next
+    /// fault that it would disturb begins, or at the end of the window. So the result is half a
+    /// length before that time.
     #[cfg(unix)]
     pub(crate) fn last_call(&self, fault: &ScheduledFault, window: FaultWindow) -> Duration {
         if fault.after.is_some() {
             // An event can come at any time, whatever else is due.
             return window.quiet.max(fault.end()) - fault.lasts;
         }
+        // True if the fault is a request to the cluster, such as a change of its members.
         let is_asked_for = fault.fault.is_asked_for();
         let FaultWindow { quiet, end } = window;
         let end = if is_asked_for { end } else { quiet };
@@ -298,8 +305,8 @@ impl Schedule {
         self.faults.iter().find_map(ScheduledFault::waits_for_call)
     }
 
-    /// Returns the kind of calls that the harness must intercept, if any. Each kind includes the
-    /// earlier kinds.
+    /// Returns the kind of calls at which nodes must stop and ask the harness, if any. Each kind
+    /// includes the earlier kinds.
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         self.calls_to_intercept(None)
@@ -323,6 +330,7 @@ impl Schedule {
                 FileAction::Write => DiskCall::Write,
                 _ => DiskCall::Sync,
             });
+            // A spared node keeps only the cheapest level of interception, that of syncs.
             if is_spared && awaited.is_some() {
                 return Some(DiskCall::Sync);
             }

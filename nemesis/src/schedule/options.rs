@@ -18,6 +18,9 @@ const CALM_MS_MAX: (u64, u64) = (1_000, 5_000);
 
 /// The minimum and maximum number of turns for each kind of fault, if there is time. A kind gets
 /// more turns if fewer do not hit all nodes.
+///
+/// In a cluster that recovers slowly, faults come one after another. A *turn* is one fault with its
+/// recovery, and a *round* here is one turn of each kind.
 const ROUNDS: (u64, u64) = (2, 3);
 
 /// The options for generating a schedule.
@@ -38,10 +41,11 @@ pub struct ScheduleOptions {
     pub shapes: Vec<Shape>,
     /// The allowed cuts of partitions; `hold` and `reset` if empty.
     pub cuts: Vec<Cut>,
-    /// The outputs after which a node can end itself; any if empty.
+    /// The outputs after which the `crash-at` fault can make a node exit; any if empty. An output
+    /// is a message, a response or a write to the disk.
     pub crash_after: Vec<CrashChoice>,
-    /// The highest number of that output at which a node crashes, if `crash_after` does not give a
-    /// number.
+    /// The highest ordinal to choose if `crash_after` gives none. With 5, a node crashes at its
+    /// fifth such output at the latest.
     pub crash_within: Option<u64>,
     /// The time between the crash of the first target and the kill of the others.
     pub crash_lag: Duration,
@@ -169,6 +173,7 @@ impl ScheduleOptions {
         let kinds = self.in_turns();
         let rounds = kinds.iter().map(|kind| self.turns_of(*kind)).max();
         let turns = rounds.unwrap_or(0) * kinds.len() as u64;
+        // An upgrade restarts one node after the other, and the cluster must recover from each.
         let upgrades = usize::from(self.faults.contains(&FaultKind::Upgrade)) * self.nodes;
         Duration::from_millis(calm + turns.max(upgrades as u64) * self.whole_turn_ms())
     }
@@ -193,7 +198,8 @@ impl ScheduleOptions {
     pub(super) fn has_turns(&self) -> bool {
         let room = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
         let each = room / self.in_turns().len().max(1) as u64;
-        // A short fault takes about a sixth of its turn.
+        // A fault is planned for a third of its turn, but a short one takes only about a sixth.
+        // That must still be at least `LASTS_MS_MIN`.
         !self.has_pace() && self.whole_turn_ms().min(each) >= 6 * LASTS_MS_MIN
     }
 
@@ -210,6 +216,7 @@ impl ScheduleOptions {
     /// Returns the number of turns in which a kind of fault hits every node, within limits.
     fn turns_of(&self, kind: FaultKind) -> u64 {
         let most = match kind.has_option(FaultOption::Shape) {
+            // A partition cuts off its smaller side, which has at most half of the nodes.
             true => self.nodes / 2,
             false => self.budget.of(kind).min(self.nodes),
         };
@@ -253,8 +260,9 @@ impl FaultPace {
             (None, Some(lasts)) => (default.max(2 * lasts), lasts),
             (None, None) => (default, (default / 2).min((end - start) / 2)),
         };
-        // Shorten faults on traffic if there are many kinds on links. They must not overlap, since
-        // they would hide each other.
+        // Shorten the faults that change traffic on open links, such as `delay`, if there are many
+        // kinds on links. Those kinds also include partitions. They must not overlap, since they
+        // would hide each other.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
         let lasts = match on_links.count() as u64 {
             several @ 3.. if kind.treats_traffic() && given_lasts.is_none() => {

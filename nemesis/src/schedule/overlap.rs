@@ -19,6 +19,7 @@ impl Schedule {
     /// Finds the first two faults that need the same node at the same time, in a cluster of `nodes`
     /// nodes. The node of a role and the time of an event are only known during the run.
     pub fn find_overlap(&self, nodes: Node) -> Option<FaultOverlap<'_>> {
+        // Consider only the faults that need their nodes to themselves, and that wait for no event.
         let is_fixed =
             |fault: &&ScheduledFault| fault.fault.claims_nodes() && fault.after.is_none();
         let faults: Vec<&ScheduledFault> = self.faults.iter().filter(is_fixed).collect();
@@ -75,7 +76,8 @@ fn treatment(kind: FaultKind) -> FaultKind {
 fn treated_links(fault: &ScheduledFault, nodes: Node) -> Vec<(Node, Node)> {
     let pairs = (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to)));
     match &fault.targets {
-        // Cuts are left out, because each has a heal of its own.
+        // Cuts are left out. A link counts its cuts, so each has a heal of its own, whereas one
+        // heal would end two delays.
         Targets::Edge(edge) if fault.fault != FaultKind::ClientCut => {
             let (callers, callees) = edge.ends().unwrap_or_default();
             let is_answer =
@@ -86,7 +88,7 @@ fn treated_links(fault: &ScheduledFault, nodes: Node) -> Vec<(Node, Node)> {
             let is_hit = |(from, to): &(Node, Node)| hit.contains(from) || hit.contains(to);
             pairs.filter(is_hit).collect()
         }
-        // Any node may have the role.
+        // The targets are all nodes, or a role that any node may have.
         _ if fault.fault.treats_traffic() => pairs.collect(),
         _ => Vec::new(),
     }
@@ -101,8 +103,8 @@ fn named_nodes(fault: &ScheduledFault, nodes: Node) -> Vec<Node> {
     }
 }
 
-/// Returns whether two faults may hit one node together. Only the power can fail while a disk
-/// returns errors.
+/// Returns whether two faults may hit one node together. Only a power loss may join a disk error,
+/// because it reveals the data that a failed sync has left unsaved.
 fn can_share_nodes(earlier: FaultKind, later: FaultKind) -> bool {
     earlier == FaultKind::DiskError && later == FaultKind::PowerLoss
 }

@@ -1,4 +1,5 @@
-//! Reads a schedule from a file and checks it.
+//! Reads a *schedule*, the faults of a run with their times and targets, from a JSON file and
+//! checks it.
 //!
 //! Faults are read one by one, so that an error names the line and column of its fault.
 
@@ -48,6 +49,7 @@ struct ScheduleFile<'a> {
     seed: u64,
     #[serde(borrow)]
     faults: Vec<&'a RawValue>,
+    /// The fault that takes a minority away after all others are healed. It has no time or length.
     #[serde(borrow, default)]
     last: Option<&'a RawValue>,
 }
@@ -118,6 +120,7 @@ impl Schedule {
         for part in file.faults {
             let checked = validate(source.parse_fault(part)?, nodes)
                 .map_err(|expected| source.malformed(source.start_of(part), expected))?;
+            // Keep the fault in the form of the file, with its defaults filled in.
             faults.push(checked.written);
         }
         faults.sort_by_key(|fault| fault.at);

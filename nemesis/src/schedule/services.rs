@@ -15,6 +15,8 @@ use crate::vocabulary::{Node, Role, ServiceEdge, Shape};
 
 /// Returns the nodes of a service, or the node with this name.
 pub(crate) fn nodes_named(name: &str) -> Result<Vec<Node>, String> {
+    // The stack is the list of the system's services. Its lasting nodes are those that keep
+    // running, unlike the jobs of the start.
     match declared_stack() {
         Some(stack) => stack.lasting_nodes(name),
         None => Err(format!("there is no service `{name}`")),
@@ -56,6 +58,7 @@ impl ScheduledFault {
     /// fault does not touch the service. A fault on an edge counts as a fault on the end that
     /// responds.
     pub fn within(&self, service: &StackService) -> Option<ScheduledFault> {
+        // A service without a name of its own is the whole system.
         if service.own_name().is_none() {
             return Some(self.clone());
         }
@@ -75,7 +78,8 @@ impl ScheduledFault {
         };
 
         // Drop the shape, because the named side is cut off from all other services, even if it has
-        // most nodes of this service.
+        // most nodes of this service. Only a bridge keeps its shape, because its target is not the
+        // node that is cut off.
         let shape = self.shape.filter(|shape| *shape == Shape::Bridge);
         Some(ScheduledFault {
             targets,

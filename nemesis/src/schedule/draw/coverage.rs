@@ -16,6 +16,8 @@ pub(super) struct NodeCoverage {
     /// True if later faults must hit the remaining nodes. That holds only in the first round, and
     /// if there is time.
     must_complete: bool,
+    /// The number of faults of this kind that remain to be placed, including the next. `place_slot`
+    /// counts it down.
     pub faults_left: usize,
 }
 
@@ -55,6 +57,8 @@ impl NodeCoverage {
 
     pub fn record_hit(&mut self, targets: &Targets) {
         match targets {
+            // The node of a role is not known in advance. The other targets appear only after
+            // conversion to the whole system.
             Targets::Role(_) | Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
             Targets::All | Targets::Rolling => self.missed.clear(),
             Targets::Nodes(nodes) => self.missed.retain(|node| !nodes.contains(node)),

@@ -1,5 +1,9 @@
 //! Chooses the nodes and options of the faults of one kind at one *place*: a cluster, a service, or
-//! an edge between services.
+//! an edge between services. `draw` calls this for each *slot*: the time and length of a fault that
+//! has no targets yet.
+//!
+//! The *budget* limits the number of nodes that may be away at once. A *role* is a target such as
+//! the leader, whose node is known only during the run.
 //!
 //! A kind of fault hits every node once before it hits any node again. The *sure* fault, which
 //! every schedule must contain, takes all nodes one after the other if it can. Otherwise the first
@@ -48,6 +52,7 @@ impl HitKind {
         let targets = options.targets.get(&fault).map_or(&[][..], Vec::as_slice);
         let given = hits(&options.shapes, targets);
         let mut all = hits(Shape::DEFAULT, fault.targets());
+        // Leave out the choices that need a role that the system's nodes do not report.
         all.retain(|hit| Role::is_had(hit.role(), &options.roles));
         if given.is_empty() { all } else { given }
     }
@@ -70,6 +75,7 @@ impl HitKind {
         let nodes = options.nodes;
         match self {
             HitKind::Nodes(target) => target.sizes(nodes),
+            // Even a service's only node can be cut off from the other services.
             HitKind::Side(Shape::IsolateOne) if options.has_other_services => Some(1..=1),
             HitKind::Side(shape) => shape.side_sizes(nodes),
         }
@@ -91,8 +97,8 @@ impl HitKind {
         }
     }
 
-    /// Returns whether this choice names the nodes that it takes away. A bridge does not, because
-    /// the named node keeps its links.
+    /// Returns whether this choice names the nodes that it takes away. A bridge does not: it splits
+    /// the cluster in two, and names the one node that keeps its links to both halves.
     fn is_by_name(self) -> bool {
         self.role().is_none() && !matches!(self, HitKind::Side(shape) if !shape.has_sides())
     }
@@ -124,10 +130,14 @@ pub(super) struct KindDraw<'a> {
     pub nodes: Vec<Node>,
     pub coverage: NodeCoverage,
     pub pace: FaultPace,
+    /// True if the faults come one after another, with a rest after each, and not at a pace of
+    /// their own.
     pub takes_turns: bool,
 }
 
 impl<'a> KindDraw<'a> {
+    /// Prepares one kind of fault at a place. `common` has the options of the whole system, such as
+    /// the pace, and `place.options` those of this place.
     pub fn new(
         fault: FaultKind,
         seed: u64,
@@ -137,6 +147,7 @@ impl<'a> KindDraw<'a> {
     ) -> Result<Self, DrawError> {
         let options = &place.options;
         let wants_turns = !place.allows_overlap() || fault.takes_turns() && options.has_turns();
+        // An interval or a length from the user overrides the times that turns would choose.
         let takes_turns = wants_turns && !common.has_pace();
 
         // A rolling fault takes long, and the next fault would not wait for it.
@@ -146,6 +157,7 @@ impl<'a> KindDraw<'a> {
         let mut rng = FaultRng(stream(seed, &format!("nemesis/{fault}{}", place.name)));
         let nodes = match place.service.and_then(|it| it.only.get(&fault)) {
             Some(named) => named.clone(),
+            // The only exclusive fault is `damage`, which keeps to the same nodes throughout a run.
             None if fault.def().is_exclusive => draw_damaged_nodes(&mut rng, options),
             None => (1..=options.nodes as Node).collect(),
         };
@@ -220,7 +232,11 @@ impl<'a> KindDraw<'a> {
             // Moving faults of a given length would make more of them overlap.
             _ if fault.def().is_exclusive || options.has_length(fault) => false,
             FaultScope::Cluster => false,
+            // A partition has a shape, and so chooses a side. Other faults on links need not reach
+            // every node.
             FaultScope::Links => fault.has_option(FaultOption::Shape),
+            // The kinds that claim nodes compete for them, because two of them cannot hit one node
+            // at once.
             _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
         };
         NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete)
@@ -235,6 +251,7 @@ impl<'a> KindDraw<'a> {
         let FaultPace { start, end, .. } = self.pace;
         let all = self.place.options.nodes as u64 * ROLLING_MS;
         if self.rolling().is_some() && !self.place.options.has_length(self.fault) {
+            // Take at most a third of the time for faults, which leaves room for the others.
             slot.lasts = slot.lasts.max(all.min((end - start) / 3));
             slot.at = slot.at.min(end - slot.lasts);
         }
@@ -251,6 +268,8 @@ impl<'a> KindDraw<'a> {
     /// Moves and shortens a fault until it fits. Does so only if the fault is sure, or is needed to
     /// hit every node.
     pub fn find_room(&mut self, slot: TimeSlot, placed: &mut Placement<'a>) -> bool {
+        // `least` is the number of nodes that this fault must hit, so that the kind reaches every
+        // node.
         let is_needed = !self.takes_turns && self.fault.claims_nodes() && self.coverage.least() > 0;
         if !slot.sure && !is_needed {
             return false;

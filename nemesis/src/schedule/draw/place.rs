@@ -40,9 +40,11 @@ impl Place<'_> {
         self.claims.is_empty()
     }
 
-    /// Returns the time that nodes get to recover from a fault, unless faults take turns.
+    /// Returns the time that nodes get to recover from a fault. Faults that take turns, one after
+    /// another with a rest in between, use their own time instead.
     pub fn guard_ms(&self) -> u64 {
-        // Room is scarcer where faults cannot overlap, and in a short workload.
+        // Room is scarcer where faults cannot overlap, and in a short workload. So the guard takes
+        // at most 5 % of the workload.
         let most = if self.allows_overlap() { 500 } else { 300 };
         (self.options.duration.as_millis() as u64 / 20).min(most)
     }
@@ -67,6 +69,7 @@ impl Place<'_> {
 
         // A fault on links reaches into other services, and would hide faults on their traffic.
         let hides = fault.is_on_links() && (theirs.is_on_links() || theirs.is_on_clients());
+        // An exclusive fault, which is `damage`, needs every other node to be free of faults.
         hides
             || fault.def().is_exclusive
             || self.claims.iter().any(is_hit)

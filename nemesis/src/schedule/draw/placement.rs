@@ -1,6 +1,9 @@
 //! Holds the faults of a schedule that already have their times and targets, and decides whether
 //! another fault fits.
 //!
+//! A *place* is a cluster, a service, or an edge between services. A fault *claims* its nodes if no
+//! other such fault may hit them meanwhile, as a kill does and a partition does not.
+//!
 //! Faults at one place never kill and pause the same node. No node is taken away during damage, since
 //! a system need not survive more. Requests to the cluster ignore other faults, because they are
 //! repeated until they take effect.
@@ -18,6 +21,7 @@ struct PlacedFault<'a> {
     /// The fault, with nodes numbered as in the whole system. Only a single cluster compares nodes,
     /// and there both numberings are the same.
     fault: ScheduledFault,
+    /// True if the schedule must contain this fault, because it is the guaranteed one of its kind.
     is_sure: bool,
 }
 
@@ -82,6 +86,8 @@ impl<'a> Placement<'a> {
             match &other.fault.targets {
                 Targets::Nodes(taken) => nodes.retain(|node| !taken.contains(node)),
                 Targets::All | Targets::Rolling => nodes.clear(),
+                // The node of a role is not known in advance, so `disturbs` handles roles. The
+                // other targets occur only in services, whose faults never overlap.
                 Targets::Role(_) => {}
                 Targets::LeaderOf(_) | Targets::RollingOf(_) | Targets::Edge(_) => {}
             }
@@ -134,7 +140,8 @@ impl<'a> Placement<'a> {
 
 impl PlacedFault<'_> {
     /// Returns whether two faults on nodes conflict: one of them is exclusive, or one is sure and
-    /// could lose its nodes to a role.
+    /// could lose its nodes to a role. An *exclusive* fault, which is `damage`, allows no other
+    /// node to be away.
     fn disturbs(&self, fault: &ScheduledFault, slot: TimeSlot) -> bool {
         let both = [&self.fault, fault];
         let is_by_role = both.iter().any(|it| matches!(it.targets, Targets::Role(_)));

@@ -1,4 +1,6 @@
-//! The options for a system of several services, and the places that they describe.
+//! The options for a *stack*, a system of several services, and the places that they describe. A
+//! *place* is a part of the system for which faults are generated: a service, or the edge from one
+//! service to another.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -48,9 +50,12 @@ pub struct EdgeOptions {
 }
 
 impl StackOptions {
-    /// Returns the length of a workload in which every place has every kind of fault, within
-    /// limits.
+    /// Returns the length of a workload in which every place has every kind of fault once, which is
+    /// called a *round* here. The result is at most about a minute, unless each place and each kind
+    /// need longer to occur at all.
     pub fn time_for_round(&self) -> Duration {
+        // The length depends neither on the seed, here 0, nor on rolling faults, which are turned
+        // off.
         match prepare_kinds(0, &self.common, &self.places(), false) {
             Ok(kinds) => {
                 Duration::from_millis(self.common.calm_ms()) + turns::time_for_round(&kinds)
@@ -64,6 +69,7 @@ impl StackOptions {
         let services = self.services.iter().map(|service| Place {
             name: service.service.name.clone(),
             options: service.options.clone(),
+            // No other fault may hit a claimed service at the same time.
             claims: std::slice::from_ref(&service.service.name),
             has_shared_limit: common.budget.all.is_some(),
             service: Some(service),
@@ -73,6 +79,7 @@ impl StackOptions {
         // A fault hits an edge as a whole, like a cluster of one node.
         let edges = self.edges.iter().map(|edge| Place {
             name: edge.edge.to_string(),
+            // An edge has no roles, and counts as one node.
             options: ScheduleOptions {
                 strengths: common.strengths.clone(),
                 ..ScheduleOptions::new(&edge.faults, &[], 1, common.duration)

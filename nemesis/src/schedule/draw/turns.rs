@@ -1,8 +1,9 @@
 //! Chooses the order and the times of faults that take turns, with a rest after each.
 //!
-//! A *place* is a cluster, a service or an edge, and a *visit* is one kind of fault at one place. A
-//! *round* has every kind of fault at every place, and visits every place before it returns to any.
-//! All times are stretched or shortened so that whole rounds fill the workload.
+//! A *place* is a cluster, a service or an *edge*: the connections from one service to another. A
+//! *visit* is one kind of fault at one place. A *round*, unlike that of a scenario, has every kind
+//! of fault at every place, and visits every place before it returns to any. All times are
+//! stretched or shortened so that whole rounds fill the workload.
 //!
 //! ```text
 //!   db ─ kill    app->db ─ cut    app ─ pause  │  app->db ─ lost answers    db ─ pause  │  …
@@ -51,6 +52,8 @@ struct Turn {
     kind: usize,
     at: Duration,
     lasts: Duration,
+    /// True if the schedule must contain this fault. Such a fault names its nodes if it can, and
+    /// uses no role.
     is_sure: bool,
     /// True if the turn begins before the previous turn has ended.
     is_early: bool,
@@ -80,6 +83,8 @@ pub(super) fn draw(kinds: &[KindDraw], rng: &mut FaultRng) -> Option<(Vec<TimeSl
         sure: turn.is_sure,
         node: None,
     });
+    // Nodes stay reserved for half of the rest. The other half leaves room to move a fault that
+    // does not fit.
     Some((slots.collect(), rest.as_millis() as u64 / 2))
 }
 
@@ -140,6 +145,8 @@ fn part_of_round(mut left: Vec<Visit>, count: usize) -> Vec<Visit> {
             let of_kind = by_kind.get(&it.fault);
             let at_place = by_place.get(&it.place.name);
             let repeats = (of_kind.is_some(), at_place.is_some());
+            // After that, prefer the place with the fewest visits, and then the kind with the
+            // fewest.
             (repeats, !loses_answers(it), at_place, of_kind)
         });
 
@@ -193,6 +200,7 @@ fn postpone_lost_answers(visits: &mut [Visit], kinds: &[KindDraw]) {
     for (index, edge) in kinds.iter().enumerate().filter(|(_, it)| loses_answers(it)) {
         let lost = visits.iter().rposition(|(other, _)| *other == index);
         let restart = visits.iter().rposition(|(_, it)| {
+            // An edge claims its two services, the caller first.
             it.fault.info().ends != ExitEffect::Never && it.place.name == edge.place.claims[0]
         });
         if let Some((lost, restart)) = lost.zip(restart).filter(|(lost, restart)| lost < restart) {
@@ -213,12 +221,13 @@ fn draw_lengths(kinds: &[KindDraw], visits: &[Visit], rng: &mut FaultRng) -> Vec
             _ => short,
         };
 
-        // A role may be vacant, so a kind that has no other place must not depend on it.
+        // A role such as the leader may be vacant during the run. So a kind that has no other place
+        // makes its first fault sure, which then names its nodes.
         let is_only_place = kinds.iter().filter(|it| it.fault == kind.fault).count() == 1;
         let is_sure = is_only_place && turns.iter().all(|it| it.kind != index);
 
-        // A system that survives single faults need not survive two, so let a long fault overlap
-        // the next.
+        // A system may survive single faults and still fail under two. To test that, let a long
+        // fault overlap the next.
         let can_overlap = turns.last().is_some_and(|previous| {
             let KindDraw { place, fault, .. } = kinds[previous.kind];
             let is_long = previous.lasts >= 2 * short;

@@ -6,6 +6,7 @@ use crate::schedule::options::{LASTS_MS_MIN, ScheduleOptions};
 use crate::vocabulary::{FaultKind, Node};
 
 /// Spreads the steps over the workload, so that the cluster has both versions for most of it.
+/// `index` is the position of `kind` among all kinds, by which a slot refers to it.
 pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
     let KindDraw { rng, pace, .. } = kind;
     let options = &kind.place.options;
@@ -25,6 +26,7 @@ pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
             kind: index,
             at: at.min(pace.end - lasts),
             lasts,
+            // The schedule must contain every step.
             sure: true,
             node: Some(node),
         });
