@@ -108,12 +108,14 @@ pub trait Cluster: Send + Sync {
         Vec::new()
     }
 
-    /// Records that a node has survived until the heal of a fault that could have ended it.
+    /// Records that a node has survived until the heal of a fault that could have ended it. The
+    /// harness may then attribute an exit soon afterwards to that fault.
     fn note_survivor(&self, node: Node) {
         let _ = node;
     }
 
-    /// Records that a fault has just ended some nodes.
+    /// Records that a fault has just ended some nodes, so that the harness can expect the traces of
+    /// a crash, such as half a line in a log.
     fn note_crash(&self) {}
 
     /// Lets clients work as fast as they can until the result is dropped, if the run allows that.
@@ -130,8 +132,8 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { None })
     }
 
-    /// Writes a key that no later write touches. The future completes when that write ends. Returns
-    /// `None` if there are no clients.
+    /// Writes a *marker*: a key that no later write touches, so that later writes cannot hide its
+    /// loss. The future completes when that write ends. Returns `None` if there are no clients.
     fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {
         None
     }
@@ -173,7 +175,8 @@ pub trait Cluster: Send + Sync {
     /// requests.
     fn crash_code(&self) -> Option<i32>;
 
-    /// Asks a node to end itself after an output. With `None`, withdraws the request.
+    /// Asks a node to end itself after an output of its protocol, such as a message or a write to
+    /// its disk. `place` says which. With `None`, withdraws the request.
     fn crash_at(&self, node: Node, place: Option<&CrashPlace>)
     -> BoxFuture<'_, Result<(), String>>;
 
@@ -194,7 +197,7 @@ pub trait Cluster: Send + Sync {
     }
 
     /// Installs or heals a fault from the system's description on these nodes, and returns the
-    /// results of the commands.
+    /// results of the commands. `edge` says which of the two to do.
     fn own_fault<'a>(
         &'a self,
         fault: &'a str,
@@ -236,8 +239,9 @@ pub trait Cluster: Send + Sync {
         Box::pin(async { None })
     }
 
-    /// May begin maintenance on nodes that are about to crash, as the seed decides. Returns the
-    /// name of the maintenance when the crash is due.
+    /// May begin maintenance on nodes that are about to crash, as the seed decides, so that the
+    /// crash interrupts it. Maintenance is a command from the manifest, such as a compaction.
+    /// Returns the name of the maintenance when the crash is due.
     fn begin_maintenance(&self, nodes: &[Node], seed: u64) -> BoxFuture<'_, Option<String>> {
         let _ = (nodes, seed);
         Box::pin(async { None })

@@ -63,7 +63,7 @@ pub enum FaultScope {
     Clocks,
     /// The syncs and writes of node processes.
     Disks,
-    /// The processor time of node processes.
+    /// The processor time of node processes: their means to do any work.
     Means,
     /// The files that node processes can open.
     Files,
@@ -125,6 +125,7 @@ pub(crate) trait KindOptions: Sized {
 /// description.
 pub(crate) const BASE: FaultDef = FaultDef {
     info: FaultInfo {
+        // A placeholder with an empty name. Each fault's row in the list of faults replaces it.
         fault: FaultKind::Own(OwnFault("", None)),
         about: "",
         install: "",
@@ -178,6 +179,8 @@ impl FaultKind {
 
     /// Returns whether the fault comes from a system's description, and is not built in.
     pub fn is_own(self) -> bool {
+        // A newer built-in fault, such as `held-links`, is also stored as `Own`, but has `Some` in
+        // the second field.
         matches!(self, FaultKind::Own(OwnFault(_, None)))
     }
 
@@ -201,8 +204,8 @@ impl FaultKind {
     }
 
     /// Returns whether the fault claims its nodes, so that no other claiming fault may hit them.
-    /// Such faults must not overlap: a node that is away sends no packets, and the effect of a
-    /// command is unknown.
+    /// Such faults could hide each other's effects. For example, a fault on packets does nothing to
+    /// a node that is down, and a user's fault command could do anything to its node.
     pub fn claims_nodes(self) -> bool {
         !matches!(self.info().strikes, FaultScope::Links | FaultScope::Cluster)
     }
@@ -218,8 +221,9 @@ impl FaultKind {
         self.info().strikes == FaultScope::Cluster
     }
 
-    /// Returns whether the fault waits for its turn in a cluster that recovers slowly. An upgrade
-    /// runs alongside the other faults, so that they hit a cluster with both versions.
+    /// Returns whether the fault must wait until earlier faults are over, in a cluster that
+    /// recovers slowly. An upgrade runs alongside the other faults, so that they hit a cluster with
+    /// both versions.
     pub(crate) fn takes_turns(self) -> bool {
         !self.is_asked_for() && self != FaultKind::Upgrade
     }

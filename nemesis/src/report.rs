@@ -1,4 +1,5 @@
-//! The outcome of a fault, with its evidence.
+//! The outcome of a fault, with its evidence. A *fact* is a named value in that evidence, for
+//! programs to read. The constants here are the names of facts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -40,8 +41,8 @@ pub const AFTER_ACKNOWLEDGED: &str = "after_acknowledged_write";
 /// The name of the fact that says how many milliseconds a fault waited for its targets.
 pub const LATE: &str = "late_ms";
 
-/// The name of the fact with the effect of a fault on an edge, for each pair of nodes, such as
-/// `app-1->db`.
+/// The name of the fact with the effect of a fault on the connections between two services, for
+/// each pair of nodes, such as `app-1->db`.
 pub const LINKS: &str = "links";
 
 /// The name of the fact that a fault was skipped or healed early, because all faults were
@@ -104,7 +105,8 @@ pub struct FaultReport {
     /// The way in which a partition cut the links.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cut: Option<Cut>,
-    /// The output after which a node was asked to end itself.
+    /// The output after which a node was asked to end itself: a message, a response or a write to
+    /// its disk.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub crash: Option<CrashPlace>,
     /// The strength, for faults that have a strength.
@@ -150,7 +152,8 @@ pub struct FaultReport {
     pub times: Times,
 }
 
-/// The fields that only the event at a fault's end has.
+/// The fields that only the event at a fault's end has. The event at its beginning says what is
+/// about to be installed, and leaves out the trigger and the results.
 #[cfg(unix)]
 const END_FIELDS: [&str; 5] = ["after", "outcome", "effective", "healed", "evidence"];
 

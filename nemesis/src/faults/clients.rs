@@ -3,6 +3,8 @@
 use super::*;
 use crate::vocabulary::RequestFilter;
 
+// Builds the summary of a client fault. In a system with several services, the fault can also hit
+// the connections from one service to another.
 macro_rules! on_clients {
     ($what:literal) => {
         summary!(
@@ -70,6 +72,8 @@ impl KindOptions for AnswerOptions {
         }
         Ok(AnswerOptions {
             strength: Strength::read(written, nodes)?,
+            // Hit only the responses to requests that contain the text `to`, and only `times` of
+            // them.
             filter: RequestFilter {
                 to: written.to.clone(),
                 times: written.times,

@@ -1,4 +1,7 @@
 //! Defines the faults that ask the cluster for a change: of its members, its leader or its logs.
+//!
+//! `BASE` supplies the defaults. One of them is `takes_nodes_away: true`, which means that the rest
+//! of the cluster must do without the targets.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! Defines the `crash-at` fault, under which a node ends itself between two outputs.
+//! Defines the `crash-at` fault, under which a node ends itself between two outputs. An *output* is
+//! a message to another node, a response to a client, or a *persist*: a durable write of a record.
 
 use super::*;
 use crate::vocabulary::{CrashAfter, CrashChoice};

@@ -1,4 +1,9 @@
 //! Defines the faults on the syncs, writes and files of nodes.
+//!
+//! In a definition, `ends` says whether the fault makes the node's process exit. `takes_nodes_away`
+//! is true if the rest of the cluster must do without the targets. `calls` returns the kind of file
+//! call that the harness must intercept. `KindOptions::read` validates the options of a scheduled
+//! fault, and writes their defaults back, so that a saved schedule shows them.
 
 use super::*;
 use crate::vocabulary::{DiskCall, DiskError};
@@ -125,7 +130,8 @@ impl KindOptions for PowerLossOptions {
     fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
         let ordinal = written.sync.unwrap_or(1);
 
-        // A fault that waits for a call loses power at that call, so it gets no default `sync`.
+        // If the fault's trigger point is a file call, as with `--after write:3`, the power fails
+        // at that call. Such a fault gets no default `sync`.
         if written.waits_for_call().is_none() {
             written.sync = Some(ordinal);
         }
@@ -145,6 +151,7 @@ impl KindOptions for PowerLossOptions {
 /// unless the fault names a later sync.
 fn fatal_call(written: &ScheduledFault) -> DiskCall {
     match (written.waits_for_call(), written.sync) {
+        // The count begins at the awaited call, so 1 means that call itself.
         (Some(awaited), None | Some(1)) => awaited,
         _ => DiskCall::Sync,
     }
@@ -165,6 +172,7 @@ pub(super) const DAMAGE: FaultDef = FaultDef {
             file: it gets the original file back, and the report says so",
         ..BASE.info
     },
+    // Damage is done only while no other node is away, and always to the same node.
     is_exclusive: true,
     ..BASE
 };

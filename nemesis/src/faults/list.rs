@@ -1,5 +1,9 @@
 //! The macro that turns the list of faults in `mod.rs` into `FaultKind`, `Fault`, and the matches
 //! that connect them.
+//!
+//! A new variant of the public `FaultKind` would break users' exhaustive matches. A fault under
+//! `later` therefore becomes a constant, with the value `Own(OwnFault(name, Some(LaterFault::…)))`.
+//! A fault from a manifest has `None` in that field, and uses the default definition, `BASE`.
 
 macro_rules! fault_list {
     (

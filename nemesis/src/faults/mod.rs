@@ -45,8 +45,10 @@ mod processes;
 mod strength;
 
 // A row is `Variant(type of its options) = "name" => definition`. A new variant of `FaultKind`
-// would break its users, so a row under `later` names a constant first. Add new rows at the end,
-// because schedules are generated in this order.
+// would break users' exhaustive matches. So a row under `later` begins with the name of a constant,
+// such as `HELD_LINKS`, which users write in place of a variant.
+//
+// Add new rows at the end, because schedules are generated in this order.
 fault_list! {
     /// SIGKILL, and a later restart with the same data.
     Kill(KillOptions) = "kill" => processes::KILL,
@@ -54,7 +56,7 @@ fault_list! {
     Pause = "pause" => processes::PAUSE,
     /// The links between two groups of nodes are cut.
     Partition(PartitionOptions) = "partition" => partition::PARTITION,
-    /// A node ends itself between two outputs.
+    /// A node ends itself between two outputs, which are its messages, responses and disk writes.
     CrashAt(CrashPlace) = "crash-at" => crash_at::CRASH_AT,
     /// A member is removed from the cluster, and added again later.
     Membership = "membership" => cluster::MEMBERSHIP,
@@ -241,6 +243,7 @@ pub(crate) mod injection {
             FewFiles => Some(fd_exhaustion::heal_again(it, nodes).await),
             // The membership commands have already been repeated until their time was up.
             Membership if it.cluster().member_changes().is_some() => Some(false),
+            // This constant is an `Own` value, so it must come before the arm for `Own`.
             FaultKind::HELD_LINKS => None,
             Own(fault) => Some(custom::heal(it, nodes, fault, it.core.limits.settle).await),
             Kill | Pause | CrashAt | Membership | Transfer | Compact | Delay | Loss | Duplicate

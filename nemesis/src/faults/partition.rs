@@ -1,5 +1,8 @@
 //! Defines the `partition` fault, which cuts the links between two groups of nodes, and validates
 //! its options.
+//!
+//! Random schedules use the shape `majorities-ring` only on request, and the shape `links` never:
+//! only a written schedule can list links.
 
 use tribunal_adapter::node_names::declared_stack;
 
@@ -12,6 +15,7 @@ pub(super) const PARTITION: FaultDef = FaultDef {
         strikes: FaultScope::Links,
         targets: &[],
         nodes_min: 2,
+        // Reports use this in sentences such as "n2 was never cut off".
         nodes_were: "cut off",
         about: "cuts all links between two groups of nodes; shapes isolate-one, majority-minority, \
             halves, bridge, on request majorities-ring, in a schedule links, and for roles that \
@@ -61,6 +65,7 @@ impl KindOptions for PartitionOptions {
             let expected = "expected the `shape` of the partition";
             return Err(format!("{expected}, one of {}", known.join(", ")));
         };
+        // `declared_stack` returns the services of the system under test, if it has named services.
         if shape == Shape::Links || !written.links.is_empty() {
             check_links(shape, &written.links)?;
         } else if declared_stack().is_some() {

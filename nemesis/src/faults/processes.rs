@@ -7,6 +7,7 @@ pub(super) const KILL: FaultDef = FaultDef {
         strikes: FaultScope::Processes,
         ends: ExitEffect::Always,
         nodes_were: "killed",
+        // The second argument is a note that follows the list of targets.
         about: summary!(
             "kills nodes with SIGKILL and restarts them with the same data",
             "rolling, one node after the other"
@@ -49,6 +50,8 @@ impl KindOptions for KillOptions {
         let [is_quiet, is_main_only, is_brief] = [2, 4, 4].map(|in_all| rng.below(in_all) == 0);
         let is_rolling = fault.targets.is_rolling();
 
+        // Every rolling kill pauses the clients, so each node is killed right after an acknowledged
+        // write.
         fault.quiet = is_quiet || is_rolling;
         fault.main_process = is_main_only;
         if is_brief && !is_rolling && !options.has_length(fault.fault) {
@@ -127,6 +130,7 @@ pub(super) const RESTART_STORM: FaultDef = FaultDef {
 
 pub(super) const STARVE: FaultDef = FaultDef {
     info: FaultInfo {
+        // `Means` stands for the processor time of nodes.
         strikes: FaultScope::Means,
         strengths: Some((Strength::Percent(5), Strength::Percent(30))),
         about: summary!("nodes get little processor time"),

@@ -9,11 +9,14 @@ impl KindOptions for Strength {
     fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
         let kind = written.fault;
         let (least, most) = range_of(kind);
+        // `to` and `times` are the filter of a fault on responses: the text that a request must
+        // contain, and the number of responses to hit.
         let is_selective = written.to.is_some() || written.times.is_some();
         // A filter already selects the responses to hit, so hit all of them. Otherwise take the
         // middle of the range.
         let default = match least {
             Strength::Percent(_) if is_selective => Strength::Percent(100),
+            // `with` replaces the number and keeps the unit.
             _ => least.with(least.number().midpoint(most.number())),
         };
 

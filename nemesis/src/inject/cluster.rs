@@ -64,6 +64,8 @@ impl NemesisCore {
     }
 
     pub(crate) async fn statuses(&self) -> Result<BTreeMap<Node, NodeStatus>, String> {
+        // `standings` asks all nodes for their status, and `limits.leader` is the limit for that
+        // request.
         let reply = within(self.limits.leader, self.admin()?.standings()).await;
         reply.ok_or("no node reported its status in time".to_owned())
     }
@@ -107,6 +109,7 @@ impl NemesisCore {
 
     /// Returns the nodes of the same service as `node`, including `node`.
     pub(crate) fn peers_of(&self, node: Node) -> Vec<Node> {
+        // The stack is the list of the system's services. A system without one is a single service.
         let stack = declared_stack();
         match stack.as_ref().and_then(|stack| stack.service_of(node)) {
             Some(service) => service.nodes().collect(),
@@ -114,7 +117,8 @@ impl NemesisCore {
         }
     }
 
-    /// Returns whether a node runs and no fault on processes has claimed it.
+    /// Returns whether a node runs, and no fault on processes has claimed it. A fault *claims* its
+    /// nodes from its start until its heal.
     pub(crate) fn is_healthy(&self, node: Node) -> bool {
         let state = self.lock();
         let untouched = !state.claims.contains_key(&node) && !state.killed.contains(&node);

@@ -19,7 +19,8 @@ pub(crate) enum RetryUntil {
 pub(crate) struct FaultTiming {
     /// The time at which the fault ends if it does not have to wait.
     pub(crate) end: Instant,
-    /// The latest time to install the fault, usually later than `end`.
+    /// The latest time to install the fault. A fault may have to wait, for example for a leader,
+    /// and can then still begin after its planned `end`.
     pub(crate) last_call: Instant,
     /// The duration of the fault if it is installed late.
     pub(crate) in_place_for: Duration,
@@ -28,15 +29,17 @@ pub(crate) struct FaultTiming {
 impl FaultTiming {
     /// Returns the deadline for installing the fault.
     pub(crate) fn deadline(&self) -> RetryUntil {
-        // A fault that is held until its release has no useful `end`.
+        // A fault that is held until its release has the length `ENDLESS`, and so no useful `end`.
+        // `in_place_for` is half of a fault's length.
         if 2 * self.in_place_for >= HeldFault::ENDLESS {
             return RetryUntil::Install(self.last_call);
         }
         RetryUntil::Install(self.last_call.max(self.end))
     }
 
-    /// Returns the end of the fault if it is installed now. The fault never gets in the way of the
-    /// next fault.
+    /// Returns the end of the fault if it is installed now. The schedule chooses `last_call` at
+    /// least `in_place_for` before the next fault, so a late fault never gets in the way of that
+    /// one.
     pub(crate) fn heal_at(&self) -> Instant {
         let late = self.last_call.min(Instant::now()) + self.in_place_for;
         self.end.max(late)

@@ -16,7 +16,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub(crate) struct StartGuard<'a> {
     core: &'a NemesisCore,
     node: Node,
-    /// The fault that has claimed the node.
+    /// The id of the fault that has claimed the node, which reserves it until the fault is healed.
     pub fault: Option<u64>,
 }
 
@@ -44,6 +44,8 @@ impl NemesisCore {
     /// was any wait.
     pub(crate) async fn await_starts(&self, kind: FaultKind, nodes: &[Node]) -> bool {
         let began = Instant::now();
+        // These faults start nodes while they last, so check the dependencies before they begin.
+        // Other faults wait for them in their heal, in `prepare_start`.
         if starts_nodes_itself(kind) {
             join_all(nodes.iter().map(|node| self.await_dependencies(*node))).await;
         }
@@ -68,6 +70,7 @@ impl NemesisCore {
 
     /// Returns whether no more than `spare` nodes of the dependency fail their readiness check.
     async fn is_ready_enough(&self, dependency: &Dependency) -> bool {
+        // `limits.leader` is the time limit for any quick request to a node.
         let ask = |node: &Node| within(self.limits.leader, self.cluster.ready(*node));
         let answers = join_all(dependency.nodes.iter().map(ask)).await;
         let missing = answers.iter().filter(|it| !matches!(it, Some(Ok(()))));

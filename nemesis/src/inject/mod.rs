@@ -51,7 +51,8 @@ pub(crate) struct Injection<'a> {
     pub heal_at: Instant,
     /// A description of the trigger point that the fault has waited for, if any.
     pub moment: Option<String>,
-    /// Reads of the last acknowledged writes, which continue after the heal.
+    /// The client requests that continue after the heal. Most read back the last write that was
+    /// acknowledged before a crash, to check that it has survived.
     pub reads: Vec<tokio::task::JoinHandle<()>>,
 }
 
@@ -62,6 +63,7 @@ impl<'a> Injection<'a> {
             core,
             plan,
             report,
+            // Placeholders. The nemesis sets the real times when the fault is about to begin.
             timing: FaultTiming {
                 end: now,
                 last_call: now,
@@ -169,6 +171,7 @@ impl<'a> Injection<'a> {
         self.report.targets = targets;
         self.report.times.began_ns = self.core.now_ns();
         self.heal_at = self.timing.heal_at();
+        // Tell a caller that waits for this fault that its installation has begun.
         held::note_begin();
         self.core.announce(&self.report, Edge::Begin);
     }
@@ -202,7 +205,10 @@ impl<'a> Injection<'a> {
     /// Records how long this fault kept its single target away. A later fault that is triggered
     /// during the node's return can then report that time.
     fn note_absence(&self, lasted: Duration) {
+        // A fault with a trigger point may itself be the later fault. It must not replace the
+        // absence that led to the trigger point.
         let is_aimed = self.plan.after.is_some_and(TriggerEvent::is_moment);
+        // A bridge, a ring or a list of links has no sides, and so does not cut the target off.
         if let [name] = &self.report.targets[..]
             && let Some(node) = parse_node(name)
             && self.report.fault.info().takes_nodes_away
@@ -267,6 +273,7 @@ pub(crate) fn call_filter(plan: &FaultPlan, call: DiskCall) -> CallFilter {
     CallFilter {
         call,
         file: plan.file.clone(),
+        // Select all calls of the kind, and not only the writes that make a file longer.
         only_longer: false,
     }
 }

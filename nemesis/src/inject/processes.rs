@@ -1,4 +1,7 @@
-//! Ends, pauses and restarts nodes.
+//! Ends, pauses and restarts nodes, for the faults in `faults/injection/`.
+//!
+//! A fault *claims* its nodes: it reserves them until its heal, so that no other fault on processes
+//! hits them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -62,6 +65,8 @@ impl Injection<'_> {
             }
 
             self.begin_maintenance(nodes).await;
+            // In a quiet period, the clients make one last write and then pause. The node ends
+            // right after acknowledging it, and no later write can flush it to the disk.
             let mut quiet = None;
             if is_quiet {
                 quiet = self.cluster().quiet_period(nodes).await;
@@ -83,6 +88,8 @@ impl Injection<'_> {
                 self.await_heal().await;
             }
             healed = self.restart(nodes).await;
+            // Read that last write back in the background. The fault's task awaits `reads` at its
+            // end.
             self.reads.extend(read_back.map(tokio::spawn));
 
             // Release these nodes now, so that other faults need not wait for the rest of a rolling
@@ -184,7 +191,9 @@ impl Injection<'_> {
             if matches!(state, ProcessState::Exited { exit, .. } if exit.by_kill()) {
                 let (name, limit) = (node_name(*node), SHUTDOWN_GRACE.as_secs());
                 self.because(if took_ms < SHUTDOWN_GRACE.as_millis() {
-                    // The first process of a container gets no signal without a handler.
+                    // The kernel ignores a signal to the first process of a container unless that
+                    // process has a handler. Such a node can only be killed, which then happens
+                    // before the grace period is over.
                     format!("{name} did not handle its stop signal, and was killed")
                 } else {
                     format!("{name} was still running after {limit} s, and was killed")
@@ -201,6 +210,8 @@ impl Injection<'_> {
         nodes: &[Node],
         end: impl Fn(Node) -> BoxFuture<'p, Result<KillInfo, ProcessError>>,
     ) -> Vec<Node> {
+        // Mark the nodes first, so that the final heal restarts them even if a signal's effect is
+        // never confirmed.
         self.core.lock().killed.extend(nodes);
         let tries = nodes.iter().map(|node| self.core.timed(end(*node)));
         let results = join_all(tries).await.into_iter();
@@ -223,6 +234,7 @@ impl Injection<'_> {
                     });
                     pids.insert(node, self.pid_or_command(node, pid));
                 }
+                // The signal may have arrived although its effect was not seen.
                 Err(why) => self.mark_unsure(why),
             }
         }
@@ -259,6 +271,7 @@ impl Injection<'_> {
                     ready_after.insert(node, Value::Int(ms as i64));
                 }
                 Err(why) => {
+                    // The fault keeps counting against the contract until this node responds.
                     self.core.lock().note_left_down(self.report.id, node);
                     self.because(format!("{name}: {why}"));
                 }
@@ -333,6 +346,8 @@ impl Injection<'_> {
         let mut ended = Vec::new();
         for (node, goes_on) in nodes.iter().zip(goes_on) {
             let name = node_name(*node);
+            // A node that the fault has harmed may still exit a little later. Tell the harness to
+            // expect that.
             if self.report.effective
                 && matches!(processes.state(*node), ProcessState::Running { .. })
             {

@@ -50,7 +50,9 @@ impl NemesisCore {
             let Err(other) = self.lock().try_admit(id, &fault) else {
                 return Ok(());
             };
+            // Give up at the deadline, or if the fault is to be healed before it has begun.
             if Instant::now() >= last_call || !self.until(Instant::now() + POLL_INTERVAL).await {
+                // Release any nodes that the fault has already claimed at its trigger point.
                 self.lock().release(id, nodes);
                 return Err(format!(
                     "the contract left no room for it: {other} was not over"
@@ -64,6 +66,7 @@ impl NemesisCore {
     async fn ask_late_nodes(&self) {
         let late = self.lock().late_nodes();
         for node in late {
+            // `limits.leader` is the time limit for any quick request to a node.
             let answer = within(self.limits.leader, self.cluster.answers(node)).await;
             if answer == Some(Ok(())) {
                 self.lock().note_back(node);

@@ -41,7 +41,8 @@ enum Stage {
 struct OverGuard(HeldFault);
 
 impl Nemesis {
-    /// Runs a fault in a task of its own. The fault's `at` counts from `origin`.
+    /// Runs a fault in a task of its own. The fault's `at` counts from `origin`. `latest` says
+    /// until when it may still begin if it has to wait.
     pub(super) fn spawn_fault(
         &self,
         id: u64,
@@ -56,6 +57,8 @@ impl Nemesis {
         } else {
             1
         };
+        // The installation may take the wait for the targets, plus the longest time limit of the
+        // nemesis, `limits.all`.
         let wait = latest.usual.saturating_duration_since(Instant::now());
         let held = HeldFault(Arc::new(HoldState {
             stage: watch::Sender::new(Stage::AwaitingTargets),
@@ -153,8 +156,11 @@ pub(crate) fn note_begin() {
     }
 }
 
-/// Waits for the release of this task's fault, or forever if it is not held. A fault that has begun
-/// waits only for its effect or its heal, so it is in place by now.
+/// Waits for the release of this task's fault, or forever if it is not held.
+///
+/// Every pause in a fault's task calls this. A fault does not pause while it is being installed,
+/// only afterwards, to await its effect or its heal. So the first call after its beginning marks it
+/// as in place.
 pub(super) async fn await_release() {
     let Some(held) = current() else {
         return std::future::pending().await;

@@ -15,6 +15,10 @@
 //! Every fault is a separate task, so a slow heal does not delay other faults. A fault on processes
 //! claims its nodes, so another fault cannot kill a leader while it is paused. Every wait has a
 //! limit, and the report shows what was not observed in time.
+//!
+//! The code calls a trigger point a *moment*. If that is a call on files, the call is *held* back
+//! until the fault is in place. A fault's *last call* is something else: the latest time at which
+//! it may still begin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,8 +68,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// even on a busy host.
 const LATE_MIN: Duration = Duration::from_millis(250);
 
-/// The time for hurried clients to fill the queue behind a held call. A pause then hits many
-/// requests that are half done.
+/// The time for requests to queue up behind a held call, while the clients send at full speed. A
+/// pause then hits many requests that are half done.
 const QUEUE_UP_TIME: Duration = Duration::from_millis(40);
 
 /// The reason for a fault that a closed [`FaultGate`] keeps from beginning.
@@ -137,7 +141,8 @@ pub(crate) struct NemesisState {
     reports: BTreeMap<u64, FaultReport>,
     /// The faults that have begun and not ended.
     pub open: BTreeSet<u64>,
-    /// The faults that are healed, and only wait for their nodes to respond again.
+    /// The faults that are healed, and only wait for their nodes to respond again. Other faults do
+    /// not wait for these, because two of them would wait for each other.
     pub answering: BTreeSet<u64>,
     /// The faults that are due, and for which the workload may be extended.
     pub requested: BTreeMap<u64, FaultKind>,
@@ -148,7 +153,7 @@ pub(crate) struct NemesisState {
     interrupted: BTreeMap<Node, Vec<(u64, FaultKind)>>,
     /// The faults that have claimed their nodes at a trigger point.
     aimed: BTreeSet<u64>,
-    /// The latest absence of each node.
+    /// For each node, the latest period in which a fault kept it down, paused or cut off.
     pub absences: BTreeMap<Node, Absence>,
     /// The claimed nodes whose calls on files are failing. A power loss may take them over.
     pub failing_disks: BTreeSet<Node>,
@@ -244,6 +249,7 @@ impl Nemesis {
             };
             let pass = core.gate.enter();
 
+            // `it` is the `Injection`: the fault in progress, with the report that it builds up.
             let (mut it, checked) = core.prepare(id, fault.clone());
             let healed = match checked {
                 Ok(_) if !is_due => Err("the load ended before the fault was due".to_owned()),
@@ -259,6 +265,8 @@ impl Nemesis {
             drop(pass);
             core.lock().note_over(id);
 
+            // Wait for the client requests that the fault has left running, such as the read of the
+            // last write before a kill.
             join_all(it.reads).await;
             core.lock().requested.remove(&id);
             drop(running);
@@ -286,8 +294,9 @@ impl Nemesis {
         })
     }
 
-    /// Returns whether a fault is pending for which the workload should go on. That is a request of
-    /// a kind that has not taken effect yet, or an upgrade with steps left.
+    /// Returns whether a fault is pending for which the workload should go on. That is an upgrade
+    /// with steps left, or a fault of a kind that has not taken effect yet, which waits for its
+    /// nodes or for the cluster to carry it out.
     pub fn awaits_effect(&self) -> bool {
         let state = self.core.lock();
         let mut requested = state.requested.values();
@@ -434,11 +443,15 @@ impl NemesisCore {
             it.fact(LATE, late.as_millis() as i64);
         }
         self.report_moment(it, late);
+        // A fault that begins late lasts at least half of its length. The schedule has left room
+        // for that after `last_call`.
         it.timing = FaultTiming {
             end: due + plan.lasts,
             last_call,
             in_place_for: plan.lasts / 2,
         };
+        // A request to the cluster, such as a change of members, may take long to have an effect.
+        // Let the workload go on meanwhile.
         if kind.is_asked_for() {
             self.lock().requested.insert(id, kind);
         }
@@ -485,6 +498,8 @@ impl NemesisCore {
     }
 
     /// Saves the current state of a report, and releases the call that was held back for the fault.
+    /// A fault saves its report once it is in place, so its trigger point need not be held any
+    /// longer.
     pub(crate) fn save_report(&self, report: &FaultReport) {
         let mut state = self.lock();
         state.reports.insert(report.id, report.clone());

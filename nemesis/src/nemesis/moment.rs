@@ -30,12 +30,13 @@ pub(super) struct AimedFault<'a> {
     pub kind: FaultKind,
     pub event: TriggerEvent,
     pub plan: &'a FaultPlan,
+    /// The latest time at which the fault may still begin.
     pub last_call: Instant,
 }
 
 impl NemesisCore {
-    /// Returns the node that reached the trigger point, or `None` if no node did in time. The fault
-    /// then holds back the call that it has waited for.
+    /// Returns the node that reached the trigger point, or `None` if no node did in time. If the
+    /// trigger point is a call on files, that call stays held back for the fault.
     pub(super) async fn await_moment(&self, fault: AimedFault<'_>) -> Result<Option<Node>, String> {
         let nodes = self.watched_nodes(&fault.plan.targets)?;
         loop {
@@ -44,6 +45,9 @@ impl NemesisCore {
                 _ => self.await_call(&nodes, fault).await?,
             };
 
+            // A kill, shutdown, power loss or pause (`TAKING_KINDS`) claims its nodes right here,
+            // even from a fault that is still restarting them. That needs nodes that are known in
+            // advance.
             let has_fixed_nodes = matches!(fault.plan.targets, Targets::Nodes(_) | Targets::All);
             if reached.is_none() || !has_fixed_nodes || !TAKING_KINDS.contains(&fault.kind) {
                 return Ok(reached);
@@ -64,6 +68,7 @@ impl NemesisCore {
         Ok(match targets {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::LeaderOf(service) | Targets::RollingOf(service) => nodes_named(service)?,
+            // A fault on an edge watches the service that responds.
             Targets::Edge(edge) => edge.ends()?.1,
             Targets::All | Targets::Rolling | Targets::Role(_) => self.cluster.nodes(),
         })
@@ -93,8 +98,9 @@ impl NemesisCore {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         };
 
-        // Hold the precursor (the call in `since`) until the count has begun, so that the very next
-        // call is not missed.
+        // With `since`, the fault counts its calls only after another call, the *precursor*, such
+        // as the creation of a snapshot. Hold the precursor back until the count has begun, so that
+        // the very next call is not missed.
         let mut precursors = Vec::new();
         if let Some((action, file)) = &fault.plan.since {
             let calls = AwaitedCalls::OnNames(*action, Some(file.clone()));

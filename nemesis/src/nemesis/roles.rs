@@ -22,9 +22,9 @@ pub(super) fn poll_pause(least: Duration, took: Duration) -> Duration {
 }
 
 impl NemesisCore {
-    /// Looks for an unclaimed node with this role until `last_call`. If several nodes qualify
-    /// equally, faults take turns among them. `among` restricts the search to the nodes of one
-    /// service.
+    /// Looks for a node with this role that no other fault has claimed, until the deadline
+    /// `last_call`. If several nodes qualify equally, the id `fault` selects one, so that faults
+    /// take turns among them. `among` restricts the search to the nodes of one service.
     pub(super) async fn await_role(
         &self,
         role: Role,
@@ -39,6 +39,7 @@ impl NemesisCore {
             let may_wait = began < last_call && !self.is_stopping();
             let holder = async {
                 match among {
+                    // The only role within a service is its leader, as in `db.leader`.
                     Some(nodes) => self.cluster.leader_among(nodes).await.map(|it| it.node),
                     None => self.role_holder(role, fault).await,
                 }

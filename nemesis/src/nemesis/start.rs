@@ -16,6 +16,8 @@ impl Nemesis {
     /// the ids of all earlier faults.
     pub fn begin(&self, fault: ScheduledFault, id: u64, wait: Duration) -> HeldFault {
         let now = Instant::now();
+        // `if_only` is normally a later deadline, for a kind of fault that has had no effect yet.
+        // Here `wait` sets both.
         let latest = LatestStart {
             usual: now + wait,
             if_only: now + wait,
@@ -27,7 +29,7 @@ impl Nemesis {
     }
 
     /// Begins the faults at these positions, each at its time. `now` is the current time within the
-    /// schedule.
+    /// schedule. `window` has the times by which faults that had to wait must be over.
     pub fn begin_part(
         &self,
         plan: &Schedule,
@@ -40,6 +42,8 @@ impl Nemesis {
 
         let mut begun = Vec::new();
         for (id, fault) in part.clone().zip(&plan.faults[part]) {
+            // A fault may begin late, until its `last_call`. If no other fault of its kind has had
+            // an effect, it may wait until near the end of the window.
             let latest = LatestStart {
                 usual: origin + plan.last_call(fault, window),
                 if_only: origin + window.end.saturating_sub(fault.lasts / 2),
@@ -54,6 +58,7 @@ impl Nemesis {
     pub async fn resume(&self) -> bool {
         self.core.stop.send_replace(false);
         let by = RetryUntil::Heal(Instant::now() + self.core.limits.ready);
+        // `may_damage` checks just this: every node is up, and earlier damage is repaired.
         let is_whole = || self.core.cluster.may_damage();
         self.core.retry(by, is_whole).await.is_ok()
     }
@@ -62,8 +67,8 @@ impl Nemesis {
     pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
         fault.lasts = HeldFault::ENDLESS;
         if fault.fault == FaultKind::PowerLoss {
-            // Cut the power at once. The caller waits for the fault first, so it could not cause a
-            // sync.
+            // Cut the power at once, and not at a sync. The caller sends its next request only when
+            // the fault is in place, so no sync might ever come.
             fault.sync = Some(0);
         }
         self.begin(fault, id, HeldFault::TARGET_TIMEOUT)
@@ -76,6 +81,8 @@ impl Nemesis {
     /// early.
     pub fn run<'a>(&'a self, schedule: &'a Schedule) -> BoxFuture<'a, ()> {
         let end = schedule.end();
+        // `quiet` is the limit for most faults, and `end` for requests to the cluster. Here both
+        // are the schedule's end.
         self.run_within(schedule, FaultWindow { quiet: end, end })
     }
 
@@ -106,7 +113,9 @@ impl Nemesis {
         self.await_idle()
     }
 
-    /// Holds the last fault after [`Nemesis::heal_all`], and returns whether it took effect.
+    /// Holds a schedule's last fault, and returns whether it took effect. That fault takes a
+    /// minority away to check that the other nodes still serve, so it comes after
+    /// [`Nemesis::heal_all`].
     pub fn strike_last<'a>(&'a self, last: &'a LastFault, id: u64) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             if !self.resume().await {

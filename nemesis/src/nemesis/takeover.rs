@@ -6,8 +6,8 @@
 //!   aimed fault                 '── moment ── kill ── restart ── ready ── healed ──^
 //! ```
 //!
-//! The first fault keeps its claim behind the second fault's, and its time limit does not run in
-//! the meantime.
+//! A *claim* reserves a node for one fault. The second fault takes the claim, and the first gets it
+//! back when the second is over. The first fault's time limit does not run in the meantime.
 
 use std::time::{Duration, Instant};
 
@@ -65,12 +65,14 @@ impl NemesisState {
             match self.claims.get(node) {
                 None => {}
                 Some(_) if self.can_yield(*node, kind) => {}
+                // The other fault has also claimed the node at a trigger point.
                 Some((other, _)) if self.aimed.contains(other) => return Takeover::Forestalled,
                 Some(_) => return Takeover::Blocked,
             }
         }
 
-        // A power loss takes over a failing disk by its own rule, when it claims its nodes.
+        // Do not claim a node with a failing disk here. A power loss takes it from the disk error
+        // later, in `claim_if_running`.
         let has_failing_disk = nodes.iter().any(|it| self.failing_disks.contains(it));
         if has_failing_disk {
             return Takeover::Claimed;
@@ -93,6 +95,7 @@ impl NemesisState {
         let (id, kind) = self.claims[&node];
         match kind {
             FaultKind::Kill | FaultKind::Terminate | FaultKind::PowerLoss => {
+                // These faults give way only while their heal is restarting the node.
                 self.starting.contains(&(node, Some(id)))
             }
             _ => to == FaultKind::PowerLoss && self.failing_disks.contains(&node),

@@ -15,8 +15,8 @@ use crate::schedule::{AwaitedLeader, Targets, TriggerEvent};
 const COUNTER_POLL: Duration = Duration::from_millis(2);
 
 impl NemesisCore {
-    /// Waits for an event until `last_call`, and adds it to the fault's report. Returns an error if
-    /// the event did not happen.
+    /// Waits for an event until the deadline `last_call`, and adds it to the fault's report.
+    /// Returns an error if the event did not happen.
     pub(super) async fn await_event(
         &self,
         it: &mut Injection<'_>,
@@ -34,6 +34,8 @@ impl NemesisCore {
             _ => format!("waited in vain until {after}"),
         };
 
+        // A *moment* is a trigger point: a call on files, or a line of a log. An `AimedFault` is a
+        // fault that waits for one.
         if event.is_moment() {
             let fault = AimedFault {
                 id,
@@ -68,12 +70,15 @@ impl NemesisCore {
         loop {
             let began = Instant::now();
             let (happened, again) = match event {
+                // The count is of all successful operations since the load began.
                 TriggerEvent::Ok(count) => (self.cluster.served() >= count, COUNTER_POLL),
                 TriggerEvent::Leader(who) => {
                     let leader = within(self.limits.leader, self.cluster.leader()).await;
                     let again = poll_pause(LEADER_POLL, began.elapsed());
                     (is_awaited(who, &mut before, leader.flatten()), again)
                 }
+                // The roles are leader, coordinator and prepared. The id only breaks ties between
+                // nodes.
                 TriggerEvent::Role(role) => {
                     let holder = within(self.limits.leader, self.role_holder(role, id)).await;
                     (holder.flatten().is_some(), COUNTER_POLL)
@@ -91,7 +96,8 @@ impl NemesisCore {
     }
 }
 
-/// Returns whether `now` is the awaited leader. `before` remembers the first leader that was seen.
+/// Returns whether `now` is the awaited leader. `before` remembers the first leader that was seen,
+/// which never counts as new, even if no node led when the wait began.
 fn is_awaited(who: AwaitedLeader, before: &mut Option<Leader>, now: Option<Leader>) -> bool {
     now.is_some_and(|now| match who {
         AwaitedLeader::Node(node) => now.node == node,

@@ -18,6 +18,8 @@ pub enum ClockChange {
 }
 
 impl ClockChange {
+    /// The largest jump or strobe that is accepted: 14 days. In milliseconds, that fits the `u32`
+    /// of a strobe.
     const MOST_MS: u64 = 14 * 24 * 3_600_000;
 
     /// Returns the largest error of the clock within the time `lasts`.
@@ -78,6 +80,7 @@ impl FromStr for ClockChange {
     }
 }
 
+// Serialises the type as text, through `Display` and `FromStr`.
 crate::as_typed!(ClockChange);
 
 #[cfg(test)]

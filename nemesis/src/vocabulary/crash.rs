@@ -33,7 +33,7 @@ impl CrashAfter {
         matches!(self, CrashAfter::EarlySend | CrashAfter::EarlyAnswer)
     }
 
-    /// Returns whether such outputs are messages or records, whose kind can be chosen. `None` for
+    /// Returns what such an output is: a message or a record, whose kind can be chosen. `None` for
     /// responses.
     pub fn is_a(self) -> Option<Carrier> {
         match self {
@@ -147,7 +147,7 @@ as_typed!(CrashOutput, CrashChoice);
 pub struct CrashPlace {
     /// The kind of output.
     pub after: CrashOutput,
-    /// The number of the output, from 1, counted from the request to the node.
+    /// The number of the output, from 1, counted from when the harness asks the node to crash.
     pub ordinal: u64,
     /// The time between the crash of the first target and the kill of the others.
     #[serde(with = "span", skip_serializing_if = "Duration::is_zero", default)]

@@ -47,7 +47,7 @@ fn format_hint(nearest: &Option<&'static str>) -> String {
     nearest.map_or_else(String::new, |word| format!(" (did you mean {word}?)"))
 }
 
-/// Serializes types as text, through `Display` and `FromStr`.
+/// Serialises types as a user would type them: as text, through `Display` and `FromStr`.
 #[macro_export]
 macro_rules! as_typed {
     ($($name:ident),+) => { $(
@@ -67,7 +67,8 @@ macro_rules! as_typed {
 }
 
 /// Declares an enum with one word per variant. After `and` comes a variant for words that are only
-/// known at run time. The constants after `with` are built-in values of that variant.
+/// known at run time (`found_out`). The constants after `with` are built-in values of that variant
+/// (`later`). For example, `FaultKind` ends in `and Own(OwnFault) with [HELD_LINKS]`.
 macro_rules! words {
     (
         $(#[$about:meta])* $name:ident, $what:literal, { $($(#[$doc:meta])* $variant:ident = $word:literal,)+ }
@@ -97,6 +98,7 @@ macro_rules! words {
             type Err = $crate::vocabulary::UnknownWord;
             fn from_str(text: &str) -> Result<Self, Self::Err> {
                 let found = Self::ALL.iter().copied().find(|word| word.name() == text);
+                // A manifest's word wins, so that a newer built-in word cannot change its meaning.
                 $(let found = $inner::find(text).map($name::$found_out).or(found);)?
                 found.ok_or_else(|| {
                     let known: Vec<&'static str> = Self::ALL.iter().map(|word| word.name()).collect();

@@ -10,8 +10,9 @@ use crate::faults::LaterFault;
 /// The name of a fault from a system's description, which has a command to install it and one to
 /// heal it. The name must be declared before it can be parsed.
 ///
-/// [`FaultKind`] is exhaustive, so it can get no new variant. A newer built-in fault, such as
-/// [`FaultKind::HELD_LINKS`], is therefore an `OwnFault` too.
+/// [`FaultKind`] is exhaustive, so a new variant would break the matches in users' programs. A
+/// newer built-in fault, such as [`FaultKind::HELD_LINKS`], is therefore an `OwnFault` too. Its
+/// second field says which one it is, and is `None` for a fault from a description.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OwnFault(pub(crate) &'static str, pub(crate) Option<LaterFault>);
 

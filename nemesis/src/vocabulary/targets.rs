@@ -144,6 +144,7 @@ impl Shape {
             Shape::IsolateOne | Shape::IsolateLeader | Shape::IsolateCoordinator if nodes >= 2 => {
                 Some(1..=1)
             }
+            // The target of a bridge is the one node that keeps its links.
             Shape::Bridge if nodes >= 3 => Some(1..=1),
             Shape::MajorityMinority if nodes >= 3 => Some(1..=(nodes - 1) / 2),
             Shape::MajoritiesRing if nodes >= 4 => Some(nodes..=nodes),

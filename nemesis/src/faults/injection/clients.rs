@@ -41,6 +41,7 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault<'_>) 
         return inject_on_edge(it, &edge, fault).await;
     }
 
+    // Reserve the nodes for this fault. Nodes that another fault holds are left out.
     let nodes = it.claim(nodes)?;
     // The harness's own polls must not count as the effect of the fault.
     let polls = it.cluster().suspend_polls(&nodes).await;
@@ -48,6 +49,7 @@ async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: ClientFault<'_>) 
     drop(polls);
 
     if counts.iter().all(|count| *count == 0) {
+        // Add to the report the reason why the fault had no effect.
         it.because(explain_no_match(fault).unwrap_or("no client talked to its nodes".to_owned()));
     }
     Ok(are_ready(it, &nodes).await)
@@ -153,8 +155,8 @@ fn links_of(call: Link, fault: ClientFault<'_>) -> Vec<Link> {
     }
 }
 
-/// Installs the fault, and heals it after its time. Returns the number of affected bytes or packets
-/// for each of `calls`.
+/// Installs any of the three faults, holds it in place for its time, and heals it. Returns the
+/// number of affected bytes or packets for each of `calls`.
 async fn hold(it: &mut Injection<'_>, calls: &[Link], fault: ClientFault<'_>) -> Vec<u64> {
     let network = it.cluster().network();
     let links: Vec<Link> = calls.iter().flat_map(|it| links_of(*it, fault)).collect();

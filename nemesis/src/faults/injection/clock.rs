@@ -1,4 +1,7 @@
-//! Skews the clocks of nodes, and counts the wrong reads.
+//! Injects the `clock` fault: skews the clocks of nodes, and counts the wrong reads.
+//!
+//! In `ClockReads`, `told` counts all reads of the time, and `moved` those that returned a wrong
+//! time. A variable named `moved` is the skewed clock of one node.
 
 use super::*;
 use crate::clock::{ClockReads, FakeClock};
@@ -118,6 +121,7 @@ fn set_clock(it: &mut Injection<'_>, moved: &SkewedClock, change: Option<ClockCh
 async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     for SkewedClock { node, .. } in clocks {
         let time = it.cluster().time_of_day(*node);
+        // `limits.leader` is the time limit for any quick request to a node.
         if let Some(Some(shown)) = within(it.core.limits.leader, time).await {
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             let now = now.unwrap_or_default().as_millis() as i64;
@@ -149,6 +153,7 @@ fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
         let by = by.map(|(process, count)| (process.to_string(), Value::Int(count as i64)));
         readers.push((name, Value::Map(by.collect())));
     }
+    // The fact `told` has the number of wrong reads, by node and process.
     it.fact("told", Value::Map(readers.into_iter().collect()));
 }
 

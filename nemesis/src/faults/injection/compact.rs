@@ -1,4 +1,7 @@
-//! Asks nodes to compact their logs.
+//! Injects the `compact` fault, which asks nodes to compact their logs.
+//!
+//! The result is `Ok(true)` if the heal was verified, `Ok(false)` if not, and an error if the fault
+//! was skipped. A compaction needs no heal.
 
 use super::*;
 use crate::inject::RetryUntil;
@@ -29,6 +32,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     };
     // Until the planned end, retry on every target.
     let mut results = join_all(tries(RetryUntil::Install(it.timing.end))).await;
+    // `end` is the fault's planned end. `last_call` is the latest time at which it may still be
+    // installed, and `deadline` lets the retries go on until then.
     if results.iter().all(Result::is_err) && Instant::now() < it.timing.last_call {
         // After the planned time, one success is enough.
         let (place, result) = first(tries(deadline)).await;

@@ -1,4 +1,6 @@
-//! Asks nodes to crash, and waits for the first one.
+//! Injects the `crash-at` fault. The harness sends each target a request to end itself at a
+//! *place*: an output of its protocol, such as its third message. The targets are meant to fail
+//! together, so when the first has crashed, the harness kills the others.
 //!
 //! ```text
 //!   ask every target ──> the first comes to its place ──> kill the others ── restart all
@@ -9,6 +11,8 @@
 use super::*;
 use crate::process::{Exit, ProcessState};
 
+/// Runs the fault. The `Injection` (`it`) builds the report of the fault: `say` adds evidence in
+/// words, `fact` adds a named value, and `because` adds a reason why something went wrong.
 pub(super) async fn inject(
     it: &mut Injection<'_>,
     nodes: &[Node],
@@ -32,6 +36,7 @@ pub(super) async fn inject(
     }
     let hit = match crashed {
         Some(end) => {
+            // `lag` is the time between the first crash and the kill of the other targets.
             let kill_at = it.heal_at.min(Instant::now() + place.lag);
             kill_others(it, &armed, end, code, kill_at).await
         }
@@ -74,6 +79,7 @@ async fn set_crash(
     node: Node,
     place: Option<&CrashPlace>,
 ) -> Result<(), String> {
+    // `limits.leader` is the time limit for any quick request to a node.
     let sent = within(it.core.limits.leader, it.cluster().crash_at(node, place)).await;
     sent.unwrap_or_else(|| Err("no response in time".to_owned()))
 }

@@ -15,6 +15,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], fault: OwnFau
     }
     it.took_effect(did);
     it.await_heal().await;
+    // Publish the start of the heal, because the heal command may take long.
     it.core.save_report(&it.report);
     // Even if the installation was not confirmed, part of it may exist.
     Ok(heal(it, &nodes, fault, it.core.limits.ready).await)

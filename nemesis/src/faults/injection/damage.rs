@@ -15,7 +15,8 @@ use crate::inject::RestartInfo;
 use crate::mechanisms::corrupt_file::{self, DamagedFile};
 use crate::process::ProcessState;
 
-/// The name of the fact that a node refused its damaged file and got the original back.
+/// The name of a *fact*, a named value in a fault's report. This one says that a node refused its
+/// damaged file and got the original back.
 pub const PUT_BACK: &str = "put_back";
 
 /// The time that a restarted node gets to notice a damaged file.
@@ -31,6 +32,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node, how: Damage) ->
     let nodes = it.claim(&[node])?;
     it.kill(&nodes).await;
     let damaged = damage_files(it, node, data, how).await;
+    // The fault counts as effective only if a file was damaged.
     it.took_effect(damaged.is_some());
 
     // Watching the node is part of the fault's time.
@@ -66,7 +68,8 @@ async fn damage_files(
     let name = node_name(node);
     match damaged {
         Ok((damaged, done)) => {
-            // The proof that the process was killed stays among the facts.
+            // Replace the sentence about the kill with one about the damage, which is the point of
+            // this fault. The proof of the kill stays among the facts.
             it.report.evidence.says.clear();
             it.say(format!("{name}: {done}"));
             it.fact("damaged", done.as_str());
@@ -125,10 +128,12 @@ async fn restart_damaged(
     damaged: &DamagedFile,
 ) -> Result<RestartInfo, String> {
     if how == Damage::Wipe {
+        // An empty data folder needs the same preparation as before the node's first start.
         it.cluster().prepare_again(node).await?;
     }
     let why = match try_restart(it.core, node).await {
         Ok(restarted) => {
+            // Let clients read from this node, to see whether it serves damaged data.
             it.cluster().read_after_damage(node);
             return Ok(restarted);
         }
@@ -153,8 +158,10 @@ async fn restart_damaged(
 async fn try_restart(core: &NemesisCore, node: Node) -> Result<RestartInfo, String> {
     let processes = core.cluster.processes();
     let begin = Instant::now();
+    // The node may refuse its data, so an exit after this restart does not count as a crash.
     let pid = core.timed(processes.restart_in_doubt(node)).await?;
-    // No policy restarts a node that was expected to end.
+    // Watch for an exit too. The harness does not automatically restart a node that was expected to
+    // end, so such a node would never become ready.
     tokio::select! {
         ready = core.await_ready(node) => ready?,
         exit = processes.ended(node) => return Err(format!("{exit} after its restart")),

@@ -1,4 +1,8 @@
-//! Makes the syncs, writes or reads of nodes fail or wait.
+//! Injects disk faults, which make the syncs, writes or reads of nodes fail or wait.
+//!
+//! The `Injection` (`it`) builds the report of the fault: `say` adds evidence in words, `fact` adds
+//! a named value, and `because` adds a reason why something went wrong. The result is `Ok(true)` if
+//! the heal was verified, `Ok(false)` if not, and an error if the fault was skipped.
 
 use super::*;
 use crate::disk::{CallFilter, DiskRule, FaultyDisk};
@@ -90,6 +94,8 @@ async fn inject(
 /// will restart it.
 fn heal(it: &Injection<'_>, node: Node, disk: &FaultyDisk) -> bool {
     let mut state = it.core.lock();
+    // A claim reserves a node for one fault. A power loss may replace the claim of a disk error
+    // with its own.
     let claim = state.claims.get(&node).copied();
     let is_own = claim.is_some_and(|(id, _)| id == it.report.id);
     if is_own {

@@ -19,7 +19,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
         set_limit(it, *node, true).await;
     }
 
-    // Cancelling this task midway could limit a node that was already healed.
+    // Pin the future, so that the `select!` only borrows it and it can be awaited to its end below.
+    // If it were cancelled midway, a renewal of the limit could still arrive after the heal.
     let keep = keep_limits(it.core, &nodes, it.heal_at);
     tokio::pin!(keep);
     let refused = tokio::select! {
@@ -46,6 +47,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
 
     it.begin_heal();
     let are_free = lift_limits(it, &nodes).await;
+    // True if every node that the fault made exit is running and ready again.
     let go_on = it.restart_ended(&nodes).await;
     Ok(are_free && go_on)
 }

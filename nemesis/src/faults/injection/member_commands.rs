@@ -7,6 +7,9 @@
 //!
 //! A command that failed may still have taken effect. So each command is repeated until it
 //! succeeds, and the node loses its data only when it is known to be removed.
+//!
+//! The result is `Ok(true)` if the heal was verified, `Ok(false)` if not, and an error if the fault
+//! was skipped.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -40,7 +43,10 @@ pub(super) async fn inject(
             return Ok(false);
         }
     }
+    // The node is removed, so the fault has had its effect.
     it.took_effect(true);
+    // `repeat` has marked this fault as one that only waits for its nodes. Undo that, so that other
+    // faults count it as active.
     core.lock().answering.remove(&id);
     core.until(it.timing.heal_at()).await;
 

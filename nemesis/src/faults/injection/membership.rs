@@ -16,7 +16,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
     let mut gone = core.retry(deadline, || remove(core, node)).await;
     let seen_in_time = gone.is_ok();
     if !seen_in_time {
-        // The removal may have taken effect while no leader could confirm it.
+        // The removal may have taken effect while no leader could confirm it. The heal depends on
+        // the answer, so ask with the heal's time limit, and even if the nemesis is stopping.
         let deadline = RetryUntil::Heal(Instant::now() + core.limits.rejoin);
         match core.retry(deadline, || core.members()).await {
             Ok(seen) if !is_member(&seen.1, node) => gone = Ok(seen),
@@ -26,6 +27,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
 
     match &gone {
         Ok((leader, members)) => report_removal(it, node, leader, members),
+        // Report the outcome as indeterminate: the node may or may not be a member.
         Err(why) => it.mark_unsure(why),
     }
     it.took_effect(gone.is_ok());

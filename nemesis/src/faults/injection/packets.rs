@@ -1,4 +1,8 @@
-//! Applies a fault to the packets of links.
+//! Injects the faults on the packets of links, such as `delay` and `loss`.
+//!
+//! The `Injection` (`it`) builds the report of the fault: `say` adds evidence in words, `fact` adds
+//! a named value, and `because` adds a reason why something went wrong. A *probe* here is a test
+//! connection or datagram through one link.
 
 use super::*;
 use crate::links::{Link, Probe};
@@ -10,6 +14,7 @@ pub(super) async fn inject(
     nodes: &[Node],
     strength: Strength,
 ) -> HealResult {
+    // The kind of fault tells the network how to treat the packets.
     let how = it.report.fault;
     let links = links_of(nodes, &it.cluster().nodes());
     if links.is_empty() {
@@ -36,7 +41,8 @@ pub(super) async fn inject(
     }
     report_packets(it, sum() - before, links.len());
 
-    // If the link is cut now, another fault did that and will heal it.
+    // Only a cut stops a probe. So if a probe is stopped, another fault has cut the link, and will
+    // heal it.
     let passes = |probe: &Probe| probe.carried() || probe.stopped();
     let healed = it.core.probe(&links).await.iter().all(passes);
     if !healed {

@@ -1,4 +1,9 @@
 //! Injects partitions: cuts links, probes them, and gathers evidence that the cut stopped traffic.
+//! A *probe* here is a test connection or datagram through one link. A *bridge* is a node that
+//! keeps all its links, while the other nodes are cut into two halves.
+//!
+//! The `Injection` (`it`) builds the report of the fault: `say` adds evidence in words, `fact` adds
+//! a named value, and `because` adds a reason why something went wrong.
 
 use std::collections::BTreeSet;
 
@@ -34,6 +39,7 @@ pub(super) async fn inject(
     it.begin(side);
     let count = || links.iter().map(|link| network.counters(*link));
     let before: Vec<Counters> = count().collect();
+    // Register the links, so that the heal of another partition knows that they are still cut.
     let claim = CutClaim::new(core, it.report.id, &links);
     let mut cut = Vec::new();
     for link in &links {
@@ -47,7 +53,7 @@ pub(super) async fn inject(
     it.took_effect(stopped.contains(&true));
 
     it.await_heal().await;
-    // The traffic on each link since the cut began.
+    // The traffic on each link since the cut began, which includes what the cut has kept back.
     let kept: Vec<Counters> = before.iter().zip(count()).map(difference).collect();
     judge_effect(it, how, &stopped, &kept);
     if matches!(options.links, CutLinks::AcrossRing | CutLinks::Listed(_)) {
@@ -60,6 +66,7 @@ pub(super) async fn inject(
             it.because(error.to_string());
         }
     }
+    // Unregister first, or the check would take this fault's links for those of another cut.
     drop(claim);
     Ok(heal::verify(it, &links).await)
 }
@@ -99,6 +106,7 @@ fn judge_effect(it: &mut Injection<'_>, how: Cut, stopped: &[bool], kept: &[Coun
         it.because(format!("{whole} of {links} links show no sign of the cut"));
     } else if !has_traffic {
         it.because("no node sent anything over the cut links");
+        // `FaultReport::has_met_quiet_links` reads this fact.
         it.fact(QUIET_LINKS, links as i64);
     }
 

@@ -21,13 +21,16 @@ use crate::schedule::TriggerEvent;
 /// The maximum number of lost files that the report names.
 const SHOWN_MAX: usize = 3;
 
-/// The time to wait for the marker write. A node that has not acknowledged the write by then holds
-/// a lock, as it should.
+/// The time to wait for the *marker*, a client's write that is sent while the node is held in a
+/// snapshot or a compaction. A node that has not acknowledged it by then presumably blocks writes
+/// until that work is done, as it should.
 const MARKER_WITHIN: Duration = Duration::from_millis(50);
 
-/// The time to wait for delayed TCP acknowledgements, which take 40 ms on Linux. A caller that has
-/// received an acknowledgement does not retransmit. It therefore gets no reset after the restart,
-/// and only its own timeout can free it.
+/// The time between holding the call and cutting the power, in which the node's kernel sends its
+/// delayed TCP acknowledgements. They take 40 ms on Linux.
+///
+/// This makes the fault harder for callers. A caller whose request was acknowledged does not
+/// retransmit it, and so gets no reset after the restart. Only its own timeout can free it.
 const ACKNOWLEDGED_WITHIN: Duration = Duration::from_millis(60);
 
 pub(super) async fn inject(
@@ -37,8 +40,11 @@ pub(super) async fn inject(
 ) -> HealResult {
     let (nodes, disks) = it.claim_disks(nodes)?;
     let mut moment = None;
-    // With an ordinal of 0, the power fails at once.
+    // `ordinal` is the number of the sync or write at which the power fails. With 0, it fails at
+    // once.
     if options.ordinal > 0 {
+        // Sometimes start one of the system's maintenance commands, such as a compaction, for the
+        // power loss to interrupt.
         it.begin_maintenance(&nodes).await;
         write_during_name_change(it).await;
         moment = Some(await_call(it, &disks, options).await);
@@ -53,7 +59,8 @@ pub(super) async fn inject(
         it.say(moment);
     }
 
-    // A user's test cuts the power at once, and must see the same loss each time.
+    // `tribunal fault`, which users call from their own tests, sets the ordinal to 0. Such a test
+    // must see the same loss each time, so it loses all unsynced data.
     let extent = if options.ordinal == 0 {
         LossExtent::All
     } else {
@@ -61,9 +68,11 @@ pub(super) async fn inject(
     };
     let mut is_effective = false;
     for (node, disk) in disks {
+        // Remove the rule that holds calls back, so that it does not block the restarted node.
         disk.heal();
         let mut loss = lose_power(it, node, disk, extent).await;
-        // A fault that waits for a call is meant for a store, which may have its files elsewhere.
+        // A power loss that waits for a sync assumes that the node stores data. If the data folder
+        // has never changed, the files may be elsewhere, and nothing was tested.
         if options.ordinal > 0 && !loss.has_changes {
             loss.untested
                 .get_or_insert("it has written nothing to its data folder".to_owned());
@@ -86,7 +95,8 @@ async fn write_during_name_change(it: &mut Injection<'_>) {
     {
         let mut writing = tokio::spawn(writing);
         if within(MARKER_WITHIN, &mut writing).await.is_none() {
-            // The write is blocked. Let it finish in the background.
+            // The write is blocked. Let it finish in the background: `reads` holds the client
+            // requests that the fault awaits after its heal.
             it.reads.push(writing);
         }
     }
@@ -103,7 +113,8 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
     let PowerLossOptions { call, ordinal } = options;
     let mut calls = call_filter(&it.plan, call);
     if it.plan.after.is_some_and(TriggerEvent::changes_names) {
-        // The pattern selected the name change. The power fails at the next sync of any file.
+        // The fault's `file` pattern selected the name change. The power fails at the next sync of
+        // any file.
         calls.file = None;
     }
     for (_, disk) in disks {
@@ -120,7 +131,7 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
     };
 
     // With several targets, the other nodes would use a long wait to sync the data that they are
-    // meant to lose.
+    // meant to lose. So wait only as long as a sync takes.
     let wait = if disks.len() == 1 {
         ACKNOWLEDGED_WITHIN
     } else {

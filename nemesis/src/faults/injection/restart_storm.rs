@@ -15,6 +15,8 @@ pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node]) -> HealResult
     // The first kill has already happened.
     let mut kills = 1;
     loop {
+        // `timed` only sets a time limit. Failures are ignored here, because the final restart
+        // verifies the heal.
         let restarts = nodes.iter().map(|it| core.timed(processes.restart(*it)));
         join_all(restarts).await;
         let runs = Duration::from_millis(rng.between(0, RUNS_MS_MAX));

@@ -1,4 +1,8 @@
-//! Kills, shuts down or pauses nodes.
+//! Injects the faults that kill, shut down or pause nodes.
+//!
+//! To *claim* a node is to reserve it for this fault, so that no other fault on processes hits it.
+//! `end_and_restart` claims the nodes itself. With `is_quiet`, it first pauses the clients, so that
+//! the last acknowledged write is known.
 
 use super::*;
 use crate::faults::KillOptions;
@@ -9,6 +13,7 @@ pub(super) async fn kill(
     nodes: &[Node],
     options: KillOptions,
 ) -> HealResult {
+    // Killing only the main process lets the node's other processes live on for a moment.
     let end: EndNodes = if options.is_main_only {
         |it, nodes| Box::pin(it.kill_main(nodes))
     } else {

@@ -7,6 +7,7 @@ const PERIOD: Duration = Duration::from_millis(100);
 
 pub(super) async fn inject(it: &mut Injection<'_>, nodes: &[Node], share: Strength) -> HealResult {
     let nodes = it.claim(nodes)?;
+    // The time for which a node may run in each period.
     let runs = PERIOD * share.number() / 100;
     let processes = it.processes();
     let used = |node: &Node| processes.cpu_time(*node).unwrap_or_default();
@@ -51,7 +52,8 @@ async fn throttle(it: &Injection<'_>, node: Node, runs: Duration) -> Duration {
         }
     }
     it.core.until(it.heal_at).await;
-    // If the node has died, its resume will report that.
+    // `run_for` only sends the signal. Wait until the node has really stopped, because `resume`
+    // reports a node that is already running. If the node has died, `resume` reports that too.
     let _ = it.core.timed(it.processes().pause(node)).await;
     ran
 }

@@ -8,7 +8,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
     it.core.admin()?;
     let (core, deadline) = (it.core, it.timing.deadline());
     let (from, to) = core.retry(deadline, || successor(core, wanted)).await?;
-    // If the target must be exact, no other node may take its place.
+    // If a person has chosen the target, no other node may take its place.
     if to != wanted && it.has_exact_target() {
         let name = node_name(wanted);
         if from.node == wanted {
@@ -36,6 +36,7 @@ pub(super) async fn inject(it: &mut Injection<'_>, wanted: Node) -> HealResult {
         Err(why) => it.mark_unsure(why),
     }
     it.took_effect(led.is_ok());
+    // A transfer needs no heal, so it counts as healed.
     Ok(true)
 }
 

@@ -30,8 +30,10 @@ pub(super) async fn inject(it: &mut Injection<'_>, node: Node) -> HealResult {
 }
 
 /// Waits until the earlier upgrade steps are over and the node is under no other fault, as an
-/// operator would. The schedule has not planned for a late step, so a late step also waits for the
-/// faults on other nodes.
+/// operator would.
+///
+/// A step is *late* if its planned time has passed meanwhile. The schedule has not planned for
+/// that, so a late step also waits for the faults on other nodes.
 async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static str> {
     let (core, id) = (it.core, it.report.id);
     let is_blocked = |is_late: bool| {
@@ -39,9 +41,12 @@ async fn await_turn(it: &mut Injection<'_>, node: Node) -> Result<(), &'static s
         let mut earlier = state.requested.range(..id);
         earlier.any(|(_, kind)| *kind == FaultKind::Upgrade)
             || state.claims.contains_key(&node)
+            // With exact targets, a person has chosen the order of the faults, and any overlap is
+            // intended.
             || is_late && !state.has_exact_targets && !state.claims.is_empty()
     };
 
+    // The nemesis removes this entry when the fault's task ends.
     core.lock().requested.insert(id, FaultKind::Upgrade);
     while is_blocked(Instant::now() > it.timing.end) {
         if !core.until(Instant::now() + POLL_INTERVAL).await {

@@ -1,4 +1,5 @@
-//! The end of a partition: checks that its links carry data again.
+//! The end of a partition: checks that its links carry data again. A *probe* here is a test
+//! connection or datagram through one link.
 //!
 //! Several faults may cut the same link. While another fault still cuts the link, a probe says
 //! nothing about this heal, and data held by this fault would arrive later. So a fault only counts
@@ -38,8 +39,8 @@ impl Drop for CutClaim<'_> {
 
 /// The state of one link after a heal.
 enum LinkState {
-    /// The link carries data. `node` is the result of the probe, and `waiting` is the number of
-    /// bytes that the receiving node has yet to read.
+    /// The link carries data. `node` is the result of the probe, which shows whether the receiving
+    /// node accepts connections. `waiting` is the number of bytes that this node has yet to read.
     Carries { node: Probe, waiting: u64 },
     /// Another fault still cuts the link.
     CutByAnother,
@@ -109,6 +110,7 @@ async fn wait_for_others(it: &mut Injection<'_>, check: &mut HealCheck, mut cut:
     let mut cuts = it.core.cuts.subscribe();
     while !cut.is_empty() {
         report_other_cuts(it, &cut);
+        // Publish the report so far, because the other faults may last long.
         it.core.save_report(&it.report);
         let free = |cuts: &CutClaims| cut.iter().all(|link| !is_claimed(cuts, link));
         let _ = cuts.wait_for(free).await;
@@ -156,7 +158,8 @@ async fn verify_link(core: &NemesisCore, link: Link) -> LinkState {
         };
         return match network.probe(link, limits.probe).await {
             node if node.carried() => LinkState::Carries { node, waiting },
-            // Only a cut stops a probe, so another fault must have cut the link in the meantime.
+            // Only a cut stops a probe. If another fault has cut the link in the meantime, that
+            // explains it. A cut that belongs to no fault means that the link is broken.
             probe if probe.stopped() && is_cut_by_any() => LinkState::CutByAnother,
             probe => LinkState::Broken(format!("a probe was {probe}")),
         };
