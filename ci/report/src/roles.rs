@@ -1,4 +1,7 @@
 //! Determines the role of a node during an operation, as far as probes prove it.
+//!
+//! A run regularly probes each node, to ask whether it leads. A node's *peers* are the nodes of its
+//! service.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -51,7 +54,8 @@ impl Roles<'_> {
         })
     }
 
-    /// Returns whether the first probes found several leaders among the peers of a node.
+    /// Returns whether the node's service seems to have several shards, each with its own leader.
+    /// The sign is that several peers led at once when the probes began.
     pub fn has_shards(&self, node: &str) -> bool {
         let leaders = BTreeSet::from_iter(self.leaders_among_peers(node).map(|it| &it.node));
         let first_probes = leaders
@@ -115,11 +119,12 @@ impl Roles<'_> {
 impl Leadership {
     /// Returns whether this leadership came after `other`, at another node.
     fn succeeds(&self, other: &Leadership) -> bool {
-        // Ignore a leadership that ended before `other` began. A system that forgets its terms may
-        // have had higher ones before.
+        // Ignore a leadership that ended before `other` began, even if its epoch is higher: a
+        // system that forgets its terms counts from the start again.
         if self.node == other.node || self.until_ms.is_some_and(|until| until < other.from_ms) {
             return false;
         }
+        // The epoch is 0 if the system reports none. Then the later start decides.
         match (self.epoch, other.epoch) {
             (0, _) | (_, 0) => self.from_ms > other.from_ms,
             (own, others) => own > others,

@@ -1,4 +1,9 @@
-//! The rounds of a run's scripts, and the one in which it failed. Times count from the history's start.
+//! The rounds of a run's scripts, and the one in which it failed. Times count from the history's
+//! start.
+//!
+//! A *script* is the list of steps of one `[[scenario]]`. Some steps wait for something to happen,
+//! such as an election. A round *meets* its waits if all of that happens, and otherwise *misses*
+//! one.
 
 use std::ops::Range;
 
@@ -21,7 +26,7 @@ pub struct RoundReport {
     pub steps: Vec<StepReport>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub commands: Vec<CommandReport>,
-    /// The number of the step, from 1, whose miss keeps the round from counting.
+    /// The number of the step, from 1, that missed its wait. Such a round does not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub missed_step: Option<usize>,
     /// True if the load ended within the round, so that it is unknown whether it would have met its
@@ -51,11 +56,14 @@ pub struct CommandReport {
     pub line: String,
     /// The file with the output of the last try, within the run's folder.
     pub output: String,
+    /// The node, the times and the success of the command. Commands for maintenance record the same
+    /// facts, so the type is shared.
     #[serde(flatten)]
     pub span: MaintenanceSpan,
 }
 
-/// The rounds that came before a run, each on nodes of its own.
+/// The rounds of the earlier runs of the same command. A scenario that asks for fresh nodes gets a
+/// separate run for each round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct EarlierRounds {
     pub met: u32,
@@ -78,7 +86,8 @@ pub struct FailedRound {
     pub says: String,
     /// The indices of the rounds that may have caused the violation, beginning with this round.
     pub suspects: Vec<usize>,
-    /// The number of rounds from the last right response until the wrong one, if a history shows them.
+    /// The number of rounds that the violation spans, from the last right response until the wrong
+    /// one, if a history shows them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub spans: Option<usize>,
     /// True if the evidence also fits another round, or a fault outside of all rounds.

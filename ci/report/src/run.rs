@@ -78,6 +78,8 @@ pub struct RunReport {
     /// Empty with a timed schedule.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rounds: Vec<RoundReport>,
+    /// The rounds of the runs before this one, if a scenario asks for fresh nodes and so gets a run
+    /// for each round.
     #[serde(skip_serializing_if = "EarlierRounds::is_empty")]
     pub earlier_rounds: EarlierRounds,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -85,7 +87,7 @@ pub struct RunReport {
     /// The leaders, sorted by epoch. Empty unless the nodes report who leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub leaders: Vec<Leadership>,
-    /// The times for which probes back the role of a node.
+    /// The spans of time in which all probes of a node agreed on whether it leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<ProbedRole>,
     /// The times in which each node ran each version, if the system has two.
@@ -132,6 +134,7 @@ pub struct RunReport {
     pub notes: Vec<RunNote>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<PathBuf>,
+    /// The chart of the run as text, for `--verbose`.
     #[serde(skip)]
     pub lines: Option<String>,
     /// A shorter form of the chart in `lines`, for one screen.
@@ -213,9 +216,10 @@ pub struct CoverageGap {
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum RunNote {
-    /// A note that is always shown in full.
+    /// A sentence that is always shown in full.
     Telling(String),
-    /// Like `Telling`, but a full terminal may shorten its finding.
+    /// A note that consists of a finding and advice. If the report does not fit the terminal, only
+    /// the beginning of the finding is shown.
     InParts(NoteText),
     /// A note that the run tested too little. The summary of a series keeps these.
     Thin(ThinNote),
@@ -261,6 +265,7 @@ impl ThinKind {
     }
 }
 
+/// The result of one of a run's checkers, such as `linearizability`.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Check {
     pub checker: &'static str,
@@ -268,6 +273,7 @@ pub struct Check {
     /// The way in which the check failed, if the checker has several.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
+    /// The time in which the run waited in vain, if the violation rests on a deadline.
     #[serde(skip)]
     pub waited: Waited,
     /// A time of the history after which nothing could have undone the violation, if one is known.
@@ -321,6 +327,7 @@ pub struct PhaseReport {
     pub availability: Option<f64>,
 }
 
+/// The CPU time of a run, in seconds.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct CpuUsage {
     /// Includes clients, links, recording and checking.

@@ -64,6 +64,7 @@ impl RunScreen {
 
         let sentence = run_text::verdict_with_reason(report);
         let mut verdict = wrap_beside("verdict: ", &sentence, width);
+        // `label_in` adds the host to the names of nodes, as in `n1 (db1)`.
         if let Some(failed) = &report.failed_in {
             verdict.extend(wrap_beside(
                 "in:      ",
@@ -213,7 +214,8 @@ fn describe_test(report: &RunReport) -> String {
         ref several => parts.push(plural(several.len() as u64, "scenario")),
     }
 
-    // After several runs on fresh nodes, the counts would cover only one of them.
+    // A scenario that asks for fresh nodes gets a separate run for each round. The counts of faults
+    // and operations would cover only one of these runs, so omit them.
     if report.earlier_rounds.is_empty() {
         let faults = report.faults.iter().filter(|it| it.effective).count();
         let unit = if report.has_only_tests() {

@@ -61,10 +61,12 @@ pub fn show(report: &RunReport) -> String {
     for shown in evidence(report, Detail::Full) {
         let _ = writeln!(text, "{shown}\n");
     }
+    // Leads for the reader's search: the faults and log lines around the violation.
     let leads = circumstances(report, Room::VERBOSE);
     if !leads.is_empty() {
         let _ = writeln!(text, "{}\n", leads.join("\n"));
     }
+    // `report.lines` is the chart of the run.
     if let Some(lines) = &report.lines {
         let _ = writeln!(text, "\n{lines}\n");
     }
@@ -120,9 +122,10 @@ pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
 pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = String> {
     report.checks.iter().filter_map(move |check| {
         let mut shown = check.shown.as_ref()?.trim_end();
-        // For missing work in the background, the drawing has only final reads, which would push
-        // the clues off the screen. Keep its last paragraph, which lists the failing keys, if there
-        // are several.
+        // `changes` is set if a read after the heal still lacked the result of some background
+        // work, such as a queued job. The counterexample then has only final reads, which would
+        // push the faults and log lines off the screen. Keep just its last paragraph, which lists
+        // the failing keys, if there are several.
         let changes = check
             .circumstances
             .iter()
@@ -199,6 +202,8 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
     }
 
     for note in &report.notes {
+        // `Telling` is a whole sentence, and `InParts` a finding with advice. `Thin` says that the
+        // run tested too little, and `Usual` only confirms that all was as usual.
         let (text, is_about_coverage) = match note {
             RunNote::Telling(text) => (NoteText::Whole(text.clone()), false),
             RunNote::InParts(text) => (text.clone(), false),
@@ -212,7 +217,8 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
         });
     }
 
-    // If the verdict is invalid, the violation came before the faults beyond the contract.
+    // Under such faults, a violation makes the verdict unknown unless it was certain before the
+    // first of them. So an invalid verdict needs no such note.
     if !report.beyond_contract.is_empty() && report.verdict != Conclusion::Invalid {
         let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
         warnings.push(Warning {
@@ -288,6 +294,8 @@ fn fault_table(report: &RunReport) -> String {
         let seconds = |ns: u64| Duration::from_nanos(ns).as_secs_f64();
         let began = seconds(fault.times.began_ns);
         let lasted = fault.times.healed_ns.map(|healed| seconds(healed) - began);
+        // The cut says what happens to the connections over a broken link. Name only the unusual
+        // kinds, not `hold` and `reset`.
         let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
         let how = [
             to_text(fault.shape),

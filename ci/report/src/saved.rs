@@ -1,8 +1,8 @@
 //! Tribunal's own reports, read back from JSON: the output of a child process, or the verdict in
 //! the folder of a run.
 //!
-//! A report may come from any command, and from an earlier version. So every field is optional, and
-//! a field that has another shape counts as missing.
+//! A report may come from any command, and from an earlier version. So every field of a report is
+//! optional. A field that is read with `or_default` also counts as missing if it has another shape.
 //!
 //! Tribunal does not parse its own sentences. Reasons and anomalies are types, and are put into words
 //! last. Code that needs a fact from a saved report gets a field here.
@@ -105,7 +105,7 @@ pub struct SavedReport {
     #[serde(deserialize_with = "or_default")]
     properties: Vec<SavedProperty>,
 
-    // `crashes`. The cases that count come first.
+    // `crashes`. The cases that count against the system come before those that are excused.
     #[serde(deserialize_with = "or_default")]
     cases: Vec<SavedCheck>,
     #[serde(deserialize_with = "or_default")]
@@ -352,8 +352,8 @@ impl SavedReport {
 }
 
 impl SavedCheck {
-    /// Returns the worst anomaly, if the keys were classified. The checker's counterexample may
-    /// then be about another anomaly.
+    /// Returns the worst anomaly, if the report has sorted the failing keys by their kind of
+    /// anomaly. The checker's counterexample may then be about another anomaly.
     pub fn worst_anomaly(&self) -> Option<&SavedAnomaly> {
         self.anomalies.first().filter(|it| it.keys.is_some())
     }

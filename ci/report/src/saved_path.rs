@@ -16,14 +16,17 @@ use super::saved::or_default;
 pub struct SavedPaths {
     pub system: String,
     pub bug: Option<String>,
+    /// The command that finds the path again.
     pub repeat: String,
     pub properties: Vec<SavedProperty>,
     /// The title of a path that was chosen by hand, and so needs no violation.
     pub heading: Option<String>,
-    /// The bounds, the prefix and the host of the last search.
+    /// The bounds of the last search.
     #[serde(default, deserialize_with = "or_default")]
     pub bounds: BTreeMap<String, u64>,
+    /// The prefix of the last search.
     pub from: Option<String>,
+    /// The `--host` of the last search, which says whether disk writes are instant.
     pub host: Option<String>,
     /// The seed that failed, in a simulation.
     #[serde(default)]

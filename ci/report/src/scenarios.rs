@@ -7,7 +7,7 @@ use tribunal_terminal::output::joined;
 pub struct ScenarioReport {
     pub name: String,
     pub result: ScenarioResult,
-    /// The number of turns in which the scenario reached its goal.
+    /// The number of times that the scenario was played and achieved its aim.
     pub times: u64,
     /// The reason why the scenario was not reached or not tried. For one that was reached, the
     /// reason why it was not reached everywhere.

@@ -36,17 +36,20 @@ pub struct ShardResult<S = Summary> {
     pub plan: String,
     /// True if the command came to its end.
     pub is_complete: bool,
+    /// The number of this part, from 1, and the number of all parts.
     pub shard: (usize, usize),
     pub began_unix_ms: u64,
     pub seconds: f64,
-    /// The number of entries or searches in all parts; 0 if they are not all named.
+    /// The number of suite entries or searches in all parts together. `merge` expects a result row
+    /// for each. 0 if the parts need not have a row for each, as in a soak.
     pub pieces: usize,
     /// The unique states of a check.
     pub states: u64,
     /// Goals that no search of this part reached. It is enough if another part does.
     pub missed: BTreeSet<String>,
-    /// True if a search of this part has made a request, and `None` if none allowed one. It is
-    /// enough if one part has.
+    /// True if a client made a request in some search of this part, and `None` if no search allowed
+    /// one. A check without any request has tested too little, so `merge` needs one part with a
+    /// request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_requests: Option<bool>,
     #[serde(flatten)]
@@ -112,6 +115,7 @@ impl<S: Serialize> ShardResult<S> {
         is_taken_over: impl Fn(&ResultRow) -> bool,
     ) {
         self.earlier_violations = earlier.earlier_violations;
+        // `kinds` are the failed results, grouped by the kind of failure.
         for mut group in earlier.summary.kinds {
             group.runs.retain(|row| !is_taken_over(row));
             if group.verdict == Conclusion::Invalid && !group.runs.is_empty() {

@@ -63,6 +63,8 @@ pub fn find(run: &Path, began_unix_ms: u64) -> Vec<StackTrace> {
         let (times, texts): (Vec<_>, Vec<_>) = lines.map(|it| (it.at_ms, it.text)).unzip();
 
         for (place, cause) in causes_in(&texts) {
+            // The kind is the cause without its numbers and ids, so that repeats of one error
+            // match.
             let kind = kind_of(&cause);
             if let Some((_, known)) = found.iter_mut().find(|(other, _)| *other == kind) {
                 known.count += 1;

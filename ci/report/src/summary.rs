@@ -51,8 +51,8 @@ pub struct Summary {
     /// The random choices of a soak's runs. A kind of fault counts if it took effect.
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub covered: Coverage,
-    /// For each system, the trigger points that its soaks know. `merge` reads them from their own
-    /// files.
+    /// For each system, the trigger points (*moments*) that its soaks know. `merge` reads them from
+    /// their own files.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub moments: Vec<MomentSummary>,
     /// The runs that `--for` has cut short, one for each soak at most. They have no verdict.
@@ -61,7 +61,8 @@ pub struct Summary {
     /// The choices that a soak had no time for. Other shards may have covered them.
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub untried: Option<UntriedChoices>,
-    /// The assertions that must be met, over all runs.
+    /// The assertions in the user's programs that must come true at least once, each with the
+    /// number of runs in which it did.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionTotal>,
     /// True if an assertion that no run has met makes the verdict unknown.
@@ -72,6 +73,7 @@ pub struct Summary {
     pub valid: Vec<ResultRow>,
     #[serde(skip)]
     pub time: Duration,
+    /// The number of runs that were requested, if the series has a fixed number.
     #[serde(skip)]
     pub planned: Option<u32>,
 }
@@ -100,7 +102,7 @@ pub struct UntriedChoices {
     pub seconds_needed: f64,
 }
 
-/// The notes of one kind, from several runs.
+/// The notes of one kind from several runs, which say that a run tested too little.
 #[derive(Serialize, Deserialize)]
 pub struct NoteGroup {
     pub kind: ThinKind,
@@ -183,12 +185,17 @@ impl Summary {
 
     /// Counts the choices that no run had, and estimates the time for them. A run chooses one value
     /// of most options, so the option with the most untried values decides how many runs are
-    /// missing. Only the `blind_runs`, the random ones, choose all options.
+    /// missing.
+    ///
+    /// `blind_runs` is the number of runs that were random, and not targeted at a trigger point.
+    /// Only they choose all options.
     pub fn estimate_untried(&mut self, blind_runs: u32) {
         let (untried, runs) = (
             self.covered.untried(),
             self.verdicts.total().min(blind_runs),
         );
+        // `untried` has the option of each untried choice, so an option appears once for each of
+        // its untried values.
         let by_option = untried.chunk_by(|one, other| one == other);
         let missing_runs = by_option.map(<[_]>::len).max().unwrap_or(0);
         if missing_runs == 0 || runs == 0 {
@@ -323,6 +330,8 @@ impl Summary {
     /// Takes over the results of an earlier start of the same soak, before this start has any.
     pub fn go_on_from(&mut self, mut earlier: Summary) {
         self.time = earlier.time;
+        // The earlier runs have already removed from `missed` the faults that took effect. Without
+        // earlier runs, keep the list with which this start began.
         if earlier.verdicts.total() > 0 {
             self.missed = std::mem::take(&mut earlier.missed);
         }

@@ -42,6 +42,8 @@ fn of_go(lines: &[String]) -> Option<String> {
     let mut until_end = lines[..=result + below.count()].iter();
     let message =
         until_end.rfind(|line| line.contains("_test.go:") || line.trim().starts_with("Error:"));
+    // Without such a message, look for a stack trace. `own_cause` returns its error, with the
+    // innermost frame that is not in a library.
     message.cloned().or_else(|| own_cause(lines))
 }
 
@@ -52,6 +54,7 @@ fn of_tap(lines: &[String]) -> Option<String> {
     let after_result = trimmed.skip_while(|line| !line.starts_with("not ok "));
     let mut error = after_result.skip_while(|line| !line.starts_with("error: "));
 
+    // `|-` begins a block. Take its first two lines, as in `Expected:` and `1 !== 2`.
     match error.next()?.strip_prefix("error: ")? {
         "|-" => Some(Vec::from_iter(error.take(2)).join(" ")),
         message => Some(message.to_owned()),
@@ -110,6 +113,7 @@ const LEFTOVER_WORDS: [&str; 10] = [
 pub fn find_leftover(lines: &[String]) -> Option<&String> {
     lines.iter().rfind(|line| {
         let line = line.to_lowercase();
+        // A line such as "already exists, skipping" is only a notice, not an error.
         LEFTOVER_WORDS.iter().any(|words| line.contains(words)) && !line.contains("skipping")
     })
 }

@@ -1,4 +1,7 @@
 //! Small values for the tests of this crate and of those above it.
+//!
+//! A *moment* is a trigger point: a kind of file operation or of log line. A *lead* describes the
+//! conditions that led to some moments at one node. A soak records both in its `MomentMemory`.
 
 use std::fs;
 use std::path::Path;
@@ -30,6 +33,7 @@ pub fn lead_at(node: &str) -> MomentLead {
 /// Adds a moment that has come `count` times.
 pub fn add(memory: &mut MomentMemory, lead: &MomentLead, moment: &Moment, count: u64) {
     memory.record_mut(moment).count += count;
+    // `true` says that no earlier situation had this moment.
     let target = MomentTarget::new(moment.clone(), true);
     memory.situation_mut(lead).join_target(target);
 }

@@ -3,6 +3,10 @@
 //!
 //! The ranking proves nothing. It uses only times and kinds of fault, and knows nothing about the
 //! system.
+//!
+//! Some reads are *eventual*: they may be wrong until the system has finished its work in the
+//! background, such as queued jobs. If such a read is still wrong after the heal, some of that work
+//! is *missing*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -40,7 +44,8 @@ const LOSS_WEIGHT: f64 = 1.5;
 /// operation, or hit the calls of a node that served one.
 const HINT_WEIGHT: f64 = 0.3;
 
-/// The factor for a fault that hits only nodes with clients, if work in the background is missing.
+/// The factor for a fault that hits only nodes that serve clients, if an eventual read is wrong.
+/// Such a fault is less likely to have lost work in the background.
 const FOREGROUND_FACTOR: f64 = 0.3;
 
 /// The number of faults whose log lines matter, if several may have lost work in the background.
@@ -226,6 +231,8 @@ impl Trail {
         }
 
         let mut weight = closeness(time, &self.operations, AFTERMATH_NS);
+        // A fault during the wrong operation is as close as can be. A fault that ended after all
+        // other operations had begun came right before the wrong one, which is a hint.
         if overlaps(time, &self.wrong) {
             weight = 1.0;
         } else if self.operations.iter().all(|it| it.start < time.end) {
@@ -242,6 +249,8 @@ impl Trail {
         let longest_wait = hit.iter().map(waited).max().unwrap_or(0);
         weight += HINT_WEIGHT * (longest_wait as f64 / AFTERMATH_NS as f64).min(1.0);
 
+        // An *edge* is the calls from one service to another. A fault on it, like a lost response,
+        // can make the caller retry, and so apply a change twice.
         let may_repeat = outline.kind() == Some(FaultKind::LostAnswers) || outline.is_on_edge();
         if fault.is_crash() || may_repeat && !hit.is_empty() {
             weight += LOSS_WEIGHT;
@@ -401,6 +410,8 @@ pub fn is_eventual(witness: &Witness, f: &str) -> bool {
 fn in_trail_of(witness: &Witness, is_eventual: bool) -> impl Fn(&&Operation) -> bool {
     let listed = witness.needed.iter().chain(&witness.optional);
     let listed: BTreeSet<u64> = listed.map(|it| it.invoked).collect();
+    // A proof that lists only one operation shows no cause, and that of an eventual read does not
+    // say which work is missing. Both get all changes of the key, in the last arm.
     move |operation| match listed.len() {
         // A proof that is too large to list covers its whole window.
         0 if !is_eventual => {

@@ -1,4 +1,5 @@
-//! The strongest consistency model that a history with stale reads still satisfies.
+//! Finds the strongest consistency model that a history with stale reads still satisfies, for the
+//! diagnosis of a violation.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -19,7 +20,8 @@ const TIME_MAX: Duration = Duration::from_secs(3);
 /// limits.
 const EVENTS_MAX: usize = 1_000_000;
 
-/// Sets `holds` if the only anomalies are stale reads.
+/// If the only anomalies are stale reads, records in `anomalies.holds` the strongest model that the
+/// history satisfies.
 pub fn add_strongest(
     anomalies: &mut Anomalies,
     excerpt: &Excerpt<'_>,
@@ -27,6 +29,7 @@ pub fn add_strongest(
     limits: &Limits,
 ) {
     let history = &*excerpt.history;
+    // An excerpt has a scope if it is only a part of a long history.
     let is_too_long = excerpt.scope.is_some() || history.events.len() > EVENTS_MAX;
     if !anomalies.has_only_stale_reads() || is_too_long {
         return;
@@ -44,10 +47,15 @@ pub fn add_strongest(
 
     anomalies.has_tried_models = true;
     let distinct = keys_with_distinct_values(history);
+    // If one property implies another, the stronger comes first in this list.
     for property in Property::ALL {
-        // Sessions mean nothing if the file does not name its clients, or if equal times have split them.
+        // A session is the sequence of one client's operations. Sessions mean nothing if the file
+        // does not name its clients (`may_be_clients` is then set), or if equal times have split
+        // them.
         let lacks_sessions = Checker::weaker(property).goes_by_clients()
             && (history.may_be_clients.is_some() || history.open_order.tied_clients > 0);
+        // k-atomicity is never tried here. It is the only property that takes a parameter, the
+        // allowed staleness.
         if property == Property::KAtomicity || lacks_sessions || began.elapsed() > TIME_MAX {
             continue;
         }
@@ -70,6 +78,8 @@ pub fn add_strongest(
                 anomalies.holds = Some(property.name());
                 return;
             }
+            // Mention an undecided model only with some evidence for it: it holds on the keys with
+            // distinct values.
             Conclusion::Unknown if of_part == Some(Conclusion::Valid) => {
                 anomalies.undecided.get_or_insert(property.name());
             }

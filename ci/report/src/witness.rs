@@ -32,7 +32,8 @@ pub struct WitnessFields {
     explanation: Option<String>,
     #[serde(deserialize_with = "or_default")]
     why: Option<Reasons>,
-    /// The time of a violation that is no part of the history, in milliseconds since the run began.
+    /// The time of a violation that is not a wrong response, such as a node's crash or a failed
+    /// test, in milliseconds since the run began.
     #[serde(deserialize_with = "or_default")]
     pub at_ms: Option<u64>,
     /// The start of the test that failed at `at_ms`.
@@ -163,6 +164,8 @@ impl WitnessFields {
     pub fn with_evidence(&self, sentence: &str) -> String {
         let mut lines = vec![sentence.to_owned()];
         lines.extend(self.needed.iter().map(NeededOperation::describe));
+        // A cycle has one reason for each edge. Other counterexamples have no edges, and get no
+        // line for their reason.
         lines.extend(self.reasons().iter().take(self.links.len()).cloned());
         joined(lines, "\n  ")
     }
@@ -179,7 +182,8 @@ impl NeededOperation {
     }
 }
 
-/// Returns the operations that a counterexample names, by the index of their invocation.
+/// Returns the operations that a counterexample names, by the index of their invocation. Unlike the
+/// rest of this module, it takes the linearizability checker's own type, not JSON.
 pub fn named_by(witness: &Witness) -> BTreeSet<u64> {
     let steps = witness.orders.iter().flat_map(|order| &order.steps);
     let placed = steps.map(|step| &step.operation);

@@ -32,6 +32,8 @@ fn describe_likeliest_fault(
     let likeliest = trail.likeliest(&ranked)?;
 
     let clause = likeliest.fault.outline.describe();
+    // `changes` is set if the wrong read still lacks some background work after the heal. The fault
+    // is then related to the times at which the failing keys changed.
     if let Some(changes) = &trail.changes {
         let keys = match changes.of_failing_keys.len() {
             1 => "The key".to_owned(),
@@ -39,7 +41,8 @@ fn describe_likeliest_fault(
         };
         return Some(format!("{keys} changed around the time when {clause}."));
     }
-    // The name of a node stays as it is, also at the beginning of a sentence.
+    // "In between" means between the earlier operations on the key and the wrong response. The name
+    // of a node stays as it is, also at the beginning of a sentence.
     Some(match clause.strip_prefix("the ") {
         Some(rest) => format!("The {rest} in between."),
         None => format!("{clause} in between."),
