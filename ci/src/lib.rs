@@ -151,6 +151,7 @@ macro_rules! model {
         $crate::Registration::of_model::<Named>($name, system)
     }};
     ($name:expr, $model:expr, nodes = $nodes:expr $(, depth = $depth:expr)? $(,)?) => {
+        // `0 $(+ $depth)?` is the depth if one is given. Otherwise it is 0, which means no limit.
         $crate::model!(@register $name, $model, Some($nodes), 0 $(+ $depth)?)
     };
     ($name:expr, $model:expr $(, depth = $depth:expr)? $(,)?) => {
@@ -190,13 +191,15 @@ pub fn main_with_only(systems: impl IntoIterator<Item = Registration>) -> ExitCo
 fn run_main(systems: impl IntoIterator<Item = Registration>, is_alone: bool) -> ExitCode {
     let words: Vec<OsString> = std::env::args_os().collect();
     let typed = words.first().map(Path::new);
+    // Printed commands begin with the name as the user typed it. Unlike in `main`, a bare name is
+    // kept too, because this program is not called `tribunal`.
     program::set_name(typed);
     registered::add(systems.into_iter().collect(), is_alone);
     ExitCode::from(exit_code(words))
 }
 
-/// Runs a command line in a test of your protocol, and returns the exit code: 0 for valid, 1 for
-/// invalid, 2 for unknown.
+/// Runs a command line in a test of your protocol, as if you had typed it, and returns the exit
+/// code: 0 for valid, 1 for invalid, 2 for unknown.
 ///
 /// ```no_run
 /// # use tribunal::protocol::Protocol;

@@ -59,11 +59,14 @@ pub fn run(args: CheckArgs, format: OutputFormat, detail: Detail) -> anyhow::Res
     }
     oom::report_check_as_unknown(format);
 
+    // The watchdog reports what was found if the check cannot end by itself, as when a protocol's
+    // handler never returns.
     let watchdog = Watchdog {
         command: "check",
         system: args.system.clone(),
         bug: args.bug.clone(),
         format,
+        // `--shorten` is extra time for making a counterexample shorter.
         time_limit: with_shortening(args.timeout, args.shorten),
         memory: args.memory.map(|Size(bytes)| bytes),
         uses_files: args.uses_files(),
@@ -82,6 +85,8 @@ fn check(
     let model = tribunal_catalog::model(&args.system)?;
     let system = model.as_ref();
     let request = args.resolve(system)?;
+    // With `--shard`, this is one part of a check. Its journal records the finished searches, so
+    // that a restart can skip them.
     let part = Part::begin(&request)?;
     let journal = part.as_ref().map(Part::open_journal).transpose()?;
 
@@ -131,6 +136,8 @@ fn print_results(
 
     output::emit(format, &answer, || {
         let mut text = show::to_text(results, request.html.is_none(), detail);
+        // Say how many of the system's seeded bugs this check is known to find. That number applies
+        // only to the default searches.
         if request.is_default && answer.verdict == Conclusion::Valid {
             text.extend(known_bugs::known_mistakes(system, model.host));
         }

@@ -64,6 +64,8 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
     let (program, file) = (program::name(), shell_path(&args.file));
     let again = format!("{program} convert {file} --to {to}{typed}");
     let mut reading = args.meanings.read_options();
+    // Keep fractions and large numbers as numbers in the new file. By default, the reader turns
+    // them into texts.
     reading.meanings.keep_numbers();
     let (history, from) = input::read(&path, args.from, reading, &again)?;
     // Warn about everything that the new format loses or has to assume.
@@ -91,11 +93,14 @@ pub fn run(args: ConvertArgs, format: OutputFormat) -> anyhow::Result<Conclusion
             "warning: in the new file, some calls of one client are concurrent, because their times are equal"
         );
     }
+    // Some files mark the reads that came after the system had settled. Neither output format has
+    // such a mark.
     if !history.final_reads().is_empty() {
         eprintln!("warning: the new file does not say which reads are final");
     }
     let found_nothing = |event: &Event| event.kind == Kind::Ok && event.value == Value::Null;
     let mut reads = (history.events.iter()).filter(|it| it.f == "read" || it.f == "get");
+    // `because` is set if the file had no header, so that the new header is a guess.
     if history.because.is_some() && reads.any(found_nothing) {
         let nil = match history.header.nil {
             Nil::Initial => "found what the key held at first (initial)",

@@ -22,6 +22,7 @@ const COMPOSE: &str = "run compose.yaml: the services of a Compose file run as n
 #[derive(Serialize)]
 struct Diagnostic {
     name: &'static str,
+    /// True if this host supports the feature.
     able: bool,
     about: String,
     /// The command that adds the missing support.
@@ -33,6 +34,7 @@ pub fn run(format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     // Proxies need no special support.
     let platform = check_platform().err().map(|why| why.to_string());
+    // `lacking` takes the nodes' programs. No system is chosen here, so `&[]` checks only the host.
     let mut items = vec![
         probe_switch(),
         diagnostic("proxy", PROXY, platform),

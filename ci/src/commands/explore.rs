@@ -65,6 +65,7 @@ pub struct ExploreArgs {
 
 pub fn run(args: &ExploreArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
+    // `walk` is the path of steps that the user has taken so far.
     let mut walk = args.walk()?;
     if let Some(path) = &args.path {
         walk.go_to(path)?;
@@ -89,6 +90,7 @@ pub fn serve_check(
     address: &str,
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
+    // `false`: no real processes follow the path.
     site::serve(ExploredPath::new(model)?, Some(address), false, format)
 }
 
@@ -106,6 +108,7 @@ impl ExploreArgs {
         };
         let file = Path::new(&self.system);
         let is_name = file.extension().is_none() && !file.exists();
+        // A manifest is a file too, but it names a system. Only other files hold a saved path.
         if is_name
             || tribunal_catalog::names().contains(&&*self.system)
             || tribunal_catalog::is_manifest(file)
@@ -113,6 +116,8 @@ impl ExploreArgs {
             let property = self.property.clone();
             return ExploredPath::new(ModelChoice { property, ..model });
         }
+        // `flags` lists the user's flags that choose a model, such as `--bug`. The empty name adds
+        // no `--profile`.
         if !model.flags("").is_empty() {
             // The saved file already fixes the model.
             let file = &self.system;

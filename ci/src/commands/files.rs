@@ -237,6 +237,7 @@ impl FilesClient {
         for bytes in bytes.chunks(CHUNK_BYTES) {
             // File contents are strings, so bytes need an encoding.
             let text = STANDARD.encode(bytes) + "\n";
+            // `behind` is the offset at which this chunk must be appended.
             let (path, behind) = (part.to_owned(), length);
             length += text.len() as u64;
 

@@ -198,8 +198,7 @@ pub fn read(
 /// the user named it.
 pub fn explain_error(error: HistoryError, guessed: Option<Format>) -> anyhow::Error {
     match (&error, guessed) {
-        // An error in the first lines may mean a wrong guess. After a valid header, the format is
-        // Tribunal's own.
+        // An error in the first lines may mean that the format was guessed wrong.
         (HistoryError::Malformed { line, .. }, Some(format)) if *line <= FIRST_LINES => {
             usage(format!(
                 "{error}\nthe format {format} was a guess; choose another one with --from: {}",

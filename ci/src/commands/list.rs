@@ -85,7 +85,8 @@ struct ListItem {
     /// The system that the item belongs to.
     #[serde(skip)]
     system: Option<String>,
-    /// The commands or hosts that support the item.
+    /// The tags in brackets after the description: the commands that support the item, and for a
+    /// seeded bug the values of `check --host` that find it.
     #[serde(skip)]
     hosts: Vec<&'static str>,
     /// The lines that follow the description in the text output.
@@ -274,6 +275,7 @@ fn command_for_real_processes(model: &dyn System, bug: &Bug) -> Option<&'static 
 
     // A bug that only simulations find shows after the faults, and a replay ends before that phase.
     let has_path = bug.hosts.iter().any(|host| *host != "simulate");
+    // A model has no configuration for a node if no process can follow its paths.
     let config = model.config(&model.default_bounds(), None, NodeId(1));
     if has_path && config.is_some() {
         Some("replay")

@@ -2,7 +2,10 @@
 //! JUnit file.
 //!
 //! `--shard` splits a suite, a soak or a check into *parts*. Each part leaves a [`ShardResult`] in
-//! its folder.
+//! its folder. Its field `shard` holds the part's number, from 1, and the number of parts.
+//!
+//! A soak also leaves a *memory*: a file with what it has learnt about a system's trigger points
+//! (*moments*).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::env;
@@ -186,8 +189,8 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
             }
         }
     }
-    // Together, the parts must have a row for every entry. A count of 0 means that not all are
-    // named.
+    // Together, the parts must have a result row for each entry of a suite, or each search of a
+    // check. `pieces` is the number of those, or 0 if some need no row.
     let named = parts.iter().flat_map(|(_, part)| part.summary.rows());
     let named = named.count();
     let all = parts.iter().map(|(_, part)| part.pieces).min();
@@ -230,7 +233,7 @@ fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> St
         format!("--shard {number}/{count} --out {out}"),
     );
 
-    // The words may end with a test, after which no flag can follow.
+    // The words may end with `--` and the user's test command, after which no flag can follow.
     match other.words.split_first() {
         Some((command, rest)) => {
             let rest = joined(rest.iter().map(output::shell_word), " ");
@@ -255,6 +258,7 @@ impl MergeReport {
         // A goal or a kind of fault is missed only if every part missed it.
         let missed = parts.iter().map(|(_, part)| &part.missed).cloned();
         let missed = missed.reduce(|one, other| &one & &other);
+        // `Some(false)` if searches allowed client requests, but none made any.
         let has_requests = parts.iter().filter_map(|(_, part)| part.has_requests).max();
         let is_check = parts.iter().any(|(_, part)| part.states > 0);
         split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
@@ -274,6 +278,8 @@ impl MergeReport {
         // Report what was missed only if all parts are present and valid. Otherwise a missing
         // search or run might have reached it.
         let is_valid = is_whole && split.verdicts.total() == split.verdicts.valid;
+        // Without any request, the check has tested too little. Report only that, and not the goals
+        // that it missed as a result.
         let lacks_requests = has_requests == Some(false);
         let missed = match lacks_requests {
             true => Some(BTreeSet::from(["a node takes a request".to_owned()])),
@@ -285,6 +291,7 @@ impl MergeReport {
             false => ("a kind of fault never took effect", Conclusion::Unknown),
         };
         let missed = missed.into_iter().flatten().map(|name| (kind, name));
+        // Only soaks total their assertions, so `verdict` is unknown for an unmet one.
         let unmet = assertions.iter().filter(|it| it.runs == 0);
         let unmet = unmet.map(|it| ("an assertion was never met", it.to_string()));
         for (kind, missed) in missed.chain(unmet).filter(|_| is_valid) {

@@ -244,6 +244,8 @@ impl Cli {
         respell_keep_all(&mut words, index);
         let runs = |command: &OsString| ["run", "soak", "up"].iter().any(|it| command == it);
         if words.get(index).is_some_and(runs) {
+            // A manifest may define faults of its own. `--faults` must know their names before it
+            // is parsed.
             tribunal_catalog::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
         // Allow values that begin with a hyphen only if a negative number was typed. Otherwise a
@@ -421,6 +423,7 @@ fn print_clap_error(error: &clap::Error) -> u8 {
         }
         // A new user typed only the program's name.
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => eprintln!("{}", text.trim_end()),
+        // Keep the error with its advice, and cut what follows.
         _ => eprintln!("{}", exit::first_lines(&text, 7)),
     }
     exit::USAGE

@@ -148,7 +148,7 @@ fn default_ms(span: fn(TimerConfig) -> Duration) -> u64 {
 
 /// Runs the node, and returns the exit code of [`tribunal_runtime::runtime::serve`].
 pub fn run(options: &NodeOptions) -> u8 {
-    // The harness keeps the log, but the node's own messages must not depend on it.
+    // The harness saves this output as the node's log.
     log::init(LevelFilter::INFO);
     start(options).unwrap_or_else(|error| report_error(&error))
 }
@@ -159,7 +159,8 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
         system.name
     })?;
     let runtime_options = runtime_options(options)?;
-    // With `--led`, the node follows the script of a model's path.
+    // With `--led`, the harness leads the node through a model's path: it sends every input on
+    // standard input.
     #[cfg(unix)]
     if let Some(led) = &options.led {
         let ScriptedModel { model, bounds } = serde_json::from_str(led)?;
@@ -171,6 +172,8 @@ fn start(options: &NodeOptions) -> anyhow::Result<u8> {
     if let Some(bug) = options.bug.as_deref() {
         lookup::bug(system.name, system.bugs, bug)?;
     }
+    // With `--instances`, the node runs a separate instance of the protocol for each key of the
+    // requests.
     if !options.instances {
         return serve(system, runtime_options, options);
     }

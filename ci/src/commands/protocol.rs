@@ -58,6 +58,8 @@ pub fn run(args: ProtocolArgs, format: OutputFormat) -> anyhow::Result<Conclusio
     let source = source.iter().map(|(field, value)| (*field, &**value));
     let source: Vec<_> = source.collect();
     let folder = Path::new(&name);
+    // With `--library`, the project tests a consensus library that others wrote, instead of a new
+    // protocol.
     let (files, what) = if is_library {
         let files = skeleton::write_library(folder, &name, &source);
         (files, "a stand-in for your library")
@@ -66,6 +68,7 @@ pub fn run(args: ProtocolArgs, format: OutputFormat) -> anyhow::Result<Conclusio
         (files, "a small protocol")
     };
     let files = files.map_err(|error| usage(format!("cannot write the folder {name}: {error}")))?;
+    // Point the user to the project's last Rust file, which is the one to edit.
     let source = files.iter().rfind(|file| file.ends_with(".rs"));
     let shown = format!(
         "created {name}/ with {what} that works; write yours in {name}/{}\ntry it (the \

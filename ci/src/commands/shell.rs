@@ -87,6 +87,8 @@ fn with_names(command: Command) -> Command {
         .map(|workload| workload.name);
     let workloads: Vec<&str> = workloads.collect();
     let bugs = entries.iter().flat_map(|entry| entry.model.bugs());
+    // `hosts` lists the commands that can find a seeded bug. A bug without any is only described,
+    // and cannot be turned on.
     let bugs = bugs.filter(|bug| !bug.hosts.is_empty());
     let mut bugs: Vec<&str> = bugs.map(|bug| bug.name).collect();
     bugs.sort_unstable();

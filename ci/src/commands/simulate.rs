@@ -94,6 +94,8 @@ pub fn run(args: SimulateArgs, format: OutputFormat) -> anyhow::Result<Conclusio
         memory: None,
         uses_files: false,
     };
+    // The watchdog ends a simulation that cannot end by itself, as when a protocol's handler never
+    // returns. It then reports the violation that `findings` holds, if any.
     watchdog.run(move |findings| simulate(&args, format, findings))
 }
 
@@ -133,6 +135,7 @@ fn simulate(
     if !findings.claim_report() {
         return Ok(answer.verdict);
     }
+    // Without `--html`, the text says how to get a picture of a violation.
     let picture = args.html.is_none();
     output::emit(format, &answer, || {
         show::to_text(&*system, &report, &repeat, picture)
@@ -261,6 +264,7 @@ impl SimulateArgs {
         stage: Option<&str>,
         findings: &Findings,
     ) -> anyhow::Result<Report> {
+        // The message for the first Ctrl-C.
         let first = "no further seed starts, and the report covers those that ran";
         let (interrupt, _runtime) = Interrupt::listen_blocking(first)?;
         let (began, line) = (Instant::now(), RefCell::new(ProgressLine::new()));
@@ -308,6 +312,7 @@ impl SimulateArgs {
         );
         let fits = |it: &&WorkloadInfo| server.as_ref().is_some_and(|server| server.supports(it));
         let all: Vec<_> = all.into_iter().filter(fits).collect();
+        // `true`: half of the seeds keep the model's own operations.
         let known = model.use_workloads(all.iter().map(|it| it.for_simulator()).collect(), true);
         if let Some(name) = &self.workload {
             if known.is_empty() {
@@ -319,6 +324,7 @@ impl SimulateArgs {
             let what = format!("workload of the model of {}", self.system);
             let name = lookup::find(NameKind::Other(&what), name, &known, |name| name)?;
             let chosen = all.iter().filter(|it| it.name == *name);
+            // `false`: all seeds use the chosen workload.
             model.use_workloads(chosen.map(|it| it.for_simulator()).collect(), false);
         }
         Ok(model)

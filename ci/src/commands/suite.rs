@@ -141,6 +141,8 @@ pub fn run(
         entries = fewer.map(|entry| entry.with_seeds(most as usize)).collect();
     }
     let before = Baseline::read(&args.files, args.compare)?;
+    // `merge` needs to know how many entries all shards have together, so count them before this
+    // shard selects its own. `part` is the result file for `merge`.
     let pieces = entries.len();
     let part = empty_result(format!("{entries:?} {before:?}"), pieces, &args);
     if let Some(shard) = args.shard {
@@ -175,6 +177,7 @@ pub fn run(
     let verdict = items.iter().map(EntryResult::conclusion).max();
     let verdict = verdict.unwrap_or(Conclusion::Valid);
     let unknown = count(&items, Conclusion::Unknown);
+    // The output keeps the reason only if the verdict is unknown.
     let reason = Some(format!("{unknown} of {} entries are unknown", items.len()));
     let time = began.elapsed();
     let answer = CliOutput::new("suite", verdict, reason, time, SuiteJson { items, page });
@@ -247,6 +250,7 @@ async fn run_all(
     part: &mut SuitePart,
     format: OutputFormat,
 ) -> anyhow::Result<Vec<EntryResult>> {
+    // The empty text is the advice that a second Ctrl-C would print.
     let interrupt = Interrupt::listen("stopping the running entries, and starting no more", "")?;
     eprintln!("{}", show::start_line(entries.len(), left_out));
     // A restarted shard keeps the entries that it has already decided.
@@ -275,6 +279,8 @@ async fn run_all(
             break;
         };
         let mut item = done.context("an entry panicked")??;
+        // An entry that has passed can still fail by differing from the baseline. `changed` holds
+        // those differences.
         if let Some(before) = compared.filter(|_| item.conclusion() == Conclusion::Valid) {
             let comparison = before.compare(&item);
             item.changed = comparison.failures;

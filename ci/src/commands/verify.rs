@@ -34,6 +34,10 @@
 //! A *reading* is one way to interpret a file. The flags become a typed `Reading` once. Where a
 //! file is ambiguous, it raises a *question*, and each answer gives another reading. One loop
 //! checks all these candidate readings, and only one of them is diagnosed.
+//!
+//! In the diagram, the lower line leads backwards: an answer to a question of `check` makes a new
+//! reading, which is loaded and checked in turn. `pipeline` drives the steps from `load` to
+//! `explain`.
 
 mod args;
 mod broken_keys;
@@ -100,6 +104,8 @@ pub fn run(
     }
 
     let files = Vec::from_iter(args.files.iter().flat_map(|it| histories_in(it)));
+    // The *words* are the flags that say what a log's fields, operations and outcomes mean, such as
+    // `--op`.
     refuse_unused_words(&files, &reading)?;
     let groups = groups::group(files, args.are_files_together(), &reading);
     let histories = Vec::from_iter(groups.iter().flat_map(|it| &it.histories));
@@ -110,6 +116,7 @@ pub fn run(
     let pages = args.html.as_deref().map(|it| pages::targets(it, &names));
     let pages = pages.transpose()?.unwrap_or_default();
 
+    // From here on, running out of memory prints the verdict unknown.
     oom::report_as_unknown(format);
     let (reports, set_aside) = judge_all(&groups, &reading, pages);
 
@@ -170,6 +177,7 @@ fn judge_all(
         set_aside.append(unread);
 
         if reports.iter().any(|it| it.verdict == Conclusion::Invalid) {
+            // If a later file exhausts the memory, the verdict must still be invalid.
             oom::keep_violation();
         }
         all.push(reports);
@@ -187,6 +195,8 @@ fn judge_all(
 /// Refuses flags about a log's fields and words if the format of every file already fixes those.
 /// Among other files, a file in such a format just ignores the flags.
 fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
+    // `--field '*=none'` only ignores unknown fields, and repeated lines are kept anyway. Both are
+    // harmless in any format.
     let changes_something = |choice: &&Choice| match choice {
         Choice::Field(name, _) => name != "*",
         other => *other != &Choice::DropsRepeats(false),

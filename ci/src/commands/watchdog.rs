@@ -33,8 +33,8 @@ const LATE_HANDLER_POLLS_MAX: u32 = 10;
 /// end.
 const LATE_POLLS_MAX: u32 = 300;
 
-/// The memory limit is raised by itself divided by this number: a search stops soon after the
-/// limit, but may double a table first.
+/// The watchdog tolerates this fraction beyond the memory limit: 8 means an eighth more. A search
+/// stops soon after the limit, but may double a table first.
 const MEMORY_SLACK_DIVISOR: u64 = 8;
 const MEMORY_SLACK_MIN: u64 = 512 << 20;
 
@@ -82,6 +82,7 @@ impl Findings {
     /// Makes the verdict invalid, however the work ends. `repeat` is the command that shows the
     /// violation.
     pub fn keep_violation(&self, named: Option<(&'static str, &str)>, repeat: String) {
+        // From now on, running out of memory also prints the verdict invalid.
         oom::keep_violation();
         let mut known = self.0.violation.lock();
         // Keep the first violation that has a name.

@@ -1,4 +1,7 @@
 //! The flags of the commands that start nodes. Every platform shows them in its help.
+//!
+//! With a *swarm*, each run of a soak chooses its workload and faults at random. *Maintenance* is
+//! the system's own commands, such as a backup, which Tribunal executes during the load.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -203,6 +206,7 @@ impl CampaignArgs {
             // The argument names the campaign file, so the system comes from that file.
             flags.system = None;
         }
+        // Flags that choose faults replace the file's scenarios, which leaves `scenario` empty.
         Ok(flags.override_file(UserOptions::read(file)?))
     }
 
@@ -219,7 +223,8 @@ impl CampaignArgs {
     pub fn campaign(&self) -> anyhow::Result<Plan> {
         let options = self.options()?;
 
-        // In a network namespace, the outer process has already printed this.
+        // A run that needs a network namespace starts this program again inside one. The first
+        // process has then already printed this note.
         if let Some(file) = &options.scenario_file
             && options.scenario.is_empty()
             && !is_inside()

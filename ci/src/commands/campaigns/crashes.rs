@@ -27,6 +27,8 @@ pub fn run(args: &CrashArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         without: args.without.clone(),
         ..UserOptions::default()
     };
+    // On ext4, a file can grow before its data arrives, and then holds zeros after a crash. That is
+    // the model `Zeros`.
     let search = SearchOptions {
         model: match args.disk {
             _ if args.kill => DiskModel::Kill,

@@ -13,7 +13,8 @@ use tribunal_report::run::RunReport;
 use tribunal_report::summary::CutRun;
 use tribunal_terminal::exit::Conclusion;
 
-/// The usual time after the load: the heal, the last fault, the final reads and the checks.
+/// The usual time after the load. A run then heals its faults, injects one last fault that restarts
+/// the nodes, makes the final reads, and checks the history.
 const AFTER_LOAD: Duration = Duration::from_secs(15);
 
 /// Returns whether a run is unknown only because it or its checkers were stopped early.
@@ -74,6 +75,7 @@ fn time_after_start(plan: &Plan, report: &RunReport, spent: Duration) -> Duratio
 /// Estimates the time of a run whose nodes take `start` to start. They start three times: at first,
 /// in the heal, and after the last fault.
 fn time_of_run(plan: &Plan, start: Duration) -> Duration {
+    // `pressure` is the length of the burst of contention before the first fault.
     let load = plan.load.pressure.0.saturating_add(plan.time.length.0);
     load.saturating_add(start.saturating_mul(3))
         .saturating_add(AFTER_LOAD)

@@ -1,8 +1,8 @@
 //! Replays a path of the model checker or the simulator, step by step, on real processes.
 //!
-//! Every node is a process with its own journal. [`ScriptedCluster`] feeds each node its inputs,
-//! and holds the node's messages until the step that delivers them. After every step, the node must
-//! be in the state that the path records.
+//! Every node is a process with its own data on disk. [`ScriptedCluster`] feeds each node its
+//! inputs, and holds the node's messages until the step that delivers them. After every step, the
+//! node must be in the state that the path records.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -39,14 +39,19 @@ struct PathReplay {
 /// Replays the path in a file, which is the JSON output of a check or its HTML page.
 pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
+    // Both hold the saved result: `refuted` has the fields that a replay needs, and `document` is
+    // all of its JSON.
     let (refuted, mut document) = path_page::read(path)?;
     let system = tribunal_catalog::model(&refuted.system)?;
+    // A path is stored with the property that it violates. Replay the first.
     let property = refuted.paths(path)?[0];
     let server = server_of(&*system)?;
     let script = property.script().ok_or_else(|| refuted.other_version())?;
     let folder = RunFolder::create_named(out, server, BY_PATH)?;
     write(&folder.absolute().join(PATH), &document.to_string())?;
     let mut cluster = ScriptedCluster::new(&*system, refuted.bug.clone(), folder.absolute())?;
+    // The start already follows the script. If the nodes cannot do so, assume that another version
+    // of the program wrote it.
     let started = cluster.restart(&script);
     started.map_err(|_| refuted.other_version())?;
     // `differs` says why the processes departed from the path, if they did.
@@ -78,7 +83,7 @@ pub fn run(path: &Path, out: &Path, format: OutputFormat) -> anyhow::Result<Conc
         run: folder.shown().to_owned(),
         replay: format!("{} replay {run}", program::name()),
     };
-    // Save the messages, the HTML report and the verdict in the run's folder.
+    // Save the messages (the file `JOURNAL`), the HTML report and the verdict in the run's folder.
     let lines = cluster.sent.iter().map(serde_json::to_string);
     let lines = lines.collect::<Result<Vec<_>, _>>()?.join("\n");
     write(&folder.absolute().join(JOURNAL), &(lines + "\n"))?;

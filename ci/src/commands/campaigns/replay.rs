@@ -30,8 +30,8 @@ pub struct ReplayReport {
 #[derive(Serialize)]
 pub struct ReplayAnswer {
     pub says: String,
-    /// The number of the round that failed, or else the number of rounds that count. Both span all
-    /// runs.
+    /// The number of the round that failed, or else the number of rounds in which all steps got
+    /// what they waited for. Both count through all runs of the replay.
     rounds: usize,
     used_to_fail: Option<RoundRate>,
 }
@@ -49,8 +49,11 @@ pub async fn run_until_failure(
         eprintln!("run {number} of at most {}: {}", plans.len(), summary(plan));
         let progress = RunProgress::new(Instant::now(), None);
         let stop = interrupt.clone();
+        // `false`: do not leave the cluster running.
         let (report, _) = single::run(plan, FaultSource::Plan, out, false, stop, progress).await?;
 
+        // A scenario with fresh nodes takes a separate run for each round. `earlier_rounds.met`
+        // counts the successful rounds before the run of this report.
         rounds += report.earlier_rounds.met as usize + count_rounds(plan, &report);
         let verdict = report.verdict;
         // Keep the first report with the worst verdict.
@@ -91,6 +94,8 @@ fn summary(plan: &Plan) -> String {
 /// Counts the rounds of one run: up to the suspected round if the run failed, or else the rounds
 /// that met their waits.
 fn count_rounds(plan: &Plan, report: &RunReport) -> usize {
+    // `suspects` are the indices of the rounds that may have caused the failure, the likeliest
+    // first. An index counts from 0, and a round's number from 1.
     match (&plan.faults.playlist, &report.failed_in) {
         (None, _) => 1,
         (_, Some(failed)) => failed.suspects[0] + 1,

@@ -25,6 +25,7 @@ use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
+    // This raises the limit on open files, and enters a network namespace if the plan needs one.
     let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
     if let Some(file) = args.common.campaign_file() {
         single::print_system_folder(&plan);
@@ -42,6 +43,7 @@ pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     if args.leave_running {
         refuse!("--leave-running works with a single run, not with --seed-count");
     }
+    // Each run's seed is 1 higher than the last.
     run_series(&plan, out, (args.seed_count, 1), format)
 }
 
@@ -51,9 +53,12 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         refuse!("--shard needs --seed, so that all hosts count from the same one");
     }
     let mut plan = Plan::resolve(&options)?;
+    // A swarm varies the runs at random. Some of them hold a long, silent partition, so give them
+    // the virtual network if this host allows it.
     if args.swarm {
         tribunal_campaign::steering::prefer_switch(&mut plan, args.limit.0);
     }
+    // `false`: do not leave the cluster running.
     let plan = prepare_machine(plan, false)?;
     let series = block_on(async { series::soak(&plan, args, listen_for_interrupt()?).await })??;
     let verdict = series.print(format, RunSeries::show)?;
@@ -190,5 +195,6 @@ fn run_series(
 
 fn listen_for_interrupt() -> anyhow::Result<Interrupt> {
     let first = "healing, stopping and checking what was recorded";
+    // The first Ctrl-C prints `first`. The second ends the program, and prints the other text.
     Interrupt::listen(first, "; `tribunal verify` checks the history")
 }

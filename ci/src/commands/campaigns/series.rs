@@ -39,6 +39,7 @@ pub struct RunSeries {
     /// The report of each run. Empty for `soak`, which has too many runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     runs: Vec<RunReport>,
+    /// The results so far: the verdicts, the failures and the coverage.
     #[serde(flatten)]
     what: Summary,
     /// The summary as a text file. `page` is its HTML version.
@@ -63,6 +64,7 @@ pub async fn run(
         let plan = plan.in_series(u64::from(step) * u64::from(number));
         eprintln!("run {} of {count}, seed {}", number + 1, plan.seed);
         let progress = RunProgress::new(Instant::now(), None);
+        // `false`: do not leave the cluster running.
         let run = single::run(
             &plan,
             FaultSource::Plan,
@@ -94,12 +96,15 @@ pub async fn run(
 
 /// Returns the kinds of fault that must take effect at least once in the series.
 fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
+    // In a steered run, the soak has written the schedule to reach a trigger point, so the
+    // requested kinds do not apply.
     if plan.series.is_steered() {
         return Ok(BTreeSet::new());
     }
     let needed = plan
         .faults
         .needed_kinds(&plan.system.info, &plan.load_schedule()?);
+    // With `--faults all`, no single kind must take effect.
     let needed = needed.into_iter().filter(|_| !plan.faults.has_all_kinds);
     Ok(needed.map(|kind| kind.to_string()).collect())
 }
@@ -162,6 +167,7 @@ impl RunSeries {
             Some(alike) if alike > FULL_RUNS_MAX => keep_plan_only(&report.run),
             Some(_) => {}
             None => {
+                // The folders of valid runs are removed, so the summary must not list them.
                 self.what.valid.clear();
                 folder::remove(&args.common.out, &report.run);
             }

@@ -44,11 +44,12 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let began = Instant::now();
     let recorded = read_plan(&args.run, "shrink")?;
     let (target, original) = failed_check(&args.run, &recorded.system.source)?;
+    // `false`: do not leave the cluster running.
     let mut whole = prepare_machine(recorded, false)?;
     single::print_system_folder(&whole);
     if is_inside() && !whole.system.info.shares_ports() {
-        // Keep the virtual network. Otherwise, dropping the fault that needs it would change how
-        // the nodes are connected.
+        // This process has entered a network namespace, so keep the virtual network. Otherwise,
+        // dropping the fault that needs it would change how the nodes are connected.
         whole.system.net = NetKind::Switch;
     }
     // Run on after a violation: the first wrong read does not show the kind of anomaly, but later
@@ -172,6 +173,7 @@ struct ShrinkRunner {
 }
 
 impl PlanRunner for ShrinkRunner {
+    /// Runs a plan once, if that leaves time for `spare` more runs.
     fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome {
         let Some(time) = self.time_for(plan, spare) else {
             self.is_time_up |= !self.interrupt.is_set();
@@ -191,7 +193,8 @@ impl PlanRunner for ShrinkRunner {
         self.count += 1;
         let mut tally = tally_rounds(&report);
         let took = Duration::from_secs_f64(report.seconds);
-        // A round on fresh nodes includes their start.
+        // A scenario may ask for new nodes in each round. The time of such a round includes their
+        // start.
         if plan
             .faults
             .playlist
@@ -206,6 +209,7 @@ impl PlanRunner for ShrinkRunner {
             let has_kind = report.checks.iter().any(|it| self.target.is_met_by(it));
             tally.other_kinds = (!has_kind).into();
             tally.fails = 1;
+            // An early failure is one that came before the first round.
             tally.early_fails = report.rounds.is_empty().into();
             self.failing = Some(took);
 
@@ -248,6 +252,8 @@ impl PlanRunner for ShrinkRunner {
 
     fn failed_script(&self) -> Option<usize> {
         let report = self.kept.last()?;
+        // The first suspect is the index of the round that most likely caused the failure. Its
+        // script is numbered from 1, and the result is an index.
         Some(report.rounds[report.failed_in.as_ref()?.suspects[0]].script - 1)
     }
 
@@ -314,6 +320,7 @@ impl ShrinkRunner {
         let place = format!("{}, run {}", self.step, self.count + 1);
         let progress = RunProgress::new(Instant::now(), Some(place));
         let (out, interrupt) = (&self.out, self.interrupt.clone());
+        // `false`: do not leave the cluster running.
         let run = single::run(&smaller, FaultSource::Plan, out, false, interrupt, progress);
         Ok(block_on(run)??.0)
     }

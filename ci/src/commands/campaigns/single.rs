@@ -86,10 +86,12 @@ fn add_history_page(
     };
 
     let mut diagnosis = refutation.diagnosis;
+    // The headline is the failed check's sentence, with the host added to each node's name.
     diagnosis.headline.text = report
         .hosts
         .label_in(check.says.as_deref().unwrap_or_default());
     let about = history_page::page_info(plan, folder.shown());
+    // `None`: the history was checked without `--nil`.
     let Ok(page) = HistoryPage::of_headline(&refutation.excerpt, proof, &diagnosis, None, about)
     else {
         return;

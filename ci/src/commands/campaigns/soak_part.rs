@@ -44,6 +44,7 @@ impl SoakPart {
     pub fn begin(plan: &Plan, args: &SoakArgs) -> anyhow::Result<(SoakPart, Option<Summary>)> {
         let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
         let (system, seed) = (&plan.system.info.name, plan.seed);
+        // The name of the whole soak, of which this is a part.
         let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
 
         // Use the options as typed, not the plan: one host may lack a kind of network that another
@@ -59,6 +60,8 @@ impl SoakPart {
             seed: Some(seed),
             ..typed
         };
+        // The result file holds a digest of this text. `merge` joins only parts with the same
+        // digest.
         let as_typed = format!("{options:?} {} {}", args.limit, args.swarm);
 
         let mut part = SoakPart {
@@ -96,6 +99,7 @@ impl SoakPart {
         );
 
         Summary {
+            // The kinds of fault that have not yet taken effect in any run.
             missed: earlier.missed,
             time: Duration::try_from_secs_f64(earlier.seconds).unwrap_or_default(),
             ..earlier.summary
@@ -112,6 +116,8 @@ impl SoakPart {
     ) -> anyhow::Result<()> {
         let seconds_left = self.limit.saturating_sub(passed).as_secs();
         let head = &self.head;
+        // `new` would compute a digest of its second argument. `plan` already has the right digest,
+        // so that argument is `()`.
         let part = ShardResult {
             words: head.words.clone(),
             plan: head.plan.clone(),
@@ -132,6 +138,8 @@ fn shared_words(typed: impl Iterator<Item = String>) -> Vec<String> {
     let mut words = Vec::new();
     while let Some(word) = typed.next() {
         let flag = word.split('=').next().unwrap_or_default();
+        // A flag's value may also be attached to it, as in `--out=DIR` or `-oDIR`. The last branch
+        // drops those words.
         if word == "--" {
             // The words after `--` are not flags of `soak`, so keep them all.
             words.push(word);

@@ -36,6 +36,7 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     if args.until_eof && io::stdin().is_terminal() {
         refuse!("--until-eof needs a pipe as standard input; in a terminal, Ctrl-C ends the run");
     }
+    // `false`: the cluster stops when the command ends.
     let plan = prepare_machine(Plan::resolve(&args.options())?, false)?;
 
     let announce = |outline: &SystemOutline| {
@@ -47,6 +48,7 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     };
 
     block_on(async {
+        // The empty text is the advice that a second Ctrl-C would print.
         let interrupt = Interrupt::listen("healing, checking and stopping", "")?;
         if args.until_eof {
             let interrupt = interrupt.clone();
@@ -54,6 +56,7 @@ pub fn run(args: &UpArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
         }
 
         let (faults, progress) = (FaultSource::User(&announce), RunProgress::new(began, None));
+        // `false`: do not leave the cluster running after the verdict.
         let (report, _) = single::run(&plan, faults, &args.out, false, interrupt, progress).await?;
         output::emit(format, &report, || single::show(&report, detail))?;
         Ok(report.verdict)

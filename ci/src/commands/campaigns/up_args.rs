@@ -1,4 +1,7 @@
-//! The flags of `tribunal up`, and of the commands that act on its system.
+//! The flags of `tribunal up`, which starts a system and keeps it running, and of the commands that
+//! act on that system: `fault`, `heal`, `port` and `down`.
+//!
+//! These commands find the running system by the folder of its run, which `RunChoice` holds.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -56,13 +59,16 @@ pub struct UpArgs {
 impl UpArgs {
     pub fn options(&self) -> UserOptions {
         UserOptions {
+            // The run has no schedule. Faults come only when the user asks for them.
             is_on_demand: true,
             system: Some(self.system.clone()),
             nodes: self.nodes.clone(),
             set: self.set.clone(),
             without: self.without.clone(),
             bug: self.bug.clone(),
-            // Each fault is checked when the user asks for it, so nothing is left out in advance.
+            // `--faults all` would leave out in advance the kinds that do not fit this cluster.
+            // Without the flag, all kinds are allowed, and each fault is checked when the user asks
+            // for it.
             faults: self.faults.clone().filter(|it| *it != FaultsArg::All),
             net: self.net,
             workload: self.workload.clone(),

@@ -1,7 +1,12 @@
 //! The flags of `check`, and how they resolve into a `CheckRequest`, which lists the stages to run.
+//! The usual stages are some simulations, the written searches, the generated searches, and more
+//! simulations. With `--for`, the check *goes on* with further simulations and searches until that
+//! time is up.
 //!
 //! A *written* search is one that the system predefines (a `Profile`). *Generated* searches widen
-//! their bounds automatically.
+//! their bounds automatically. They begin at the system's *bases*, the smallest searches in which
+//! it does its work. A *seed* stands for one random simulation of a larger cluster. `--shorten`
+//! limits the time for making its counterexample shorter.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -147,7 +152,8 @@ impl CheckArgs {
         let is_whole = model.is_unrestricted();
         self.validate(is_whole)?;
 
-        // Only written searches can be saved or spilled, and every part of a check needs some.
+        // Only written searches can be saved or spilled. They are also what `--shard` divides, and
+        // each shard needs at least one.
         let only_widens =
             // In this case, generated searches replace all the written ones.
             model.needs_no_profiles(system) && !self.uses_files() && self.shard.is_none();
@@ -185,6 +191,7 @@ impl CheckArgs {
     /// seeds cannot obey such a flag. `only_widens` is true if there are no written searches.
     fn stages(&self, system: &dyn System, is_whole: bool, only_widens: bool) -> Vec<Stage> {
         let has_seeds = is_whole && system.simulates();
+        // The ingredients are what searches are generated from. A model without a cluster has none.
         let widens = (is_whole || only_widens) && system.ingredients().is_some();
         let usual_seeds = match has_bases(system) {
             true => LAST_SEEDS_WITH_BASES,
@@ -198,6 +205,8 @@ impl CheckArgs {
         }
         if !only_widens {
             let has_checkpoints = self.checkpoint.is_some() || self.resume.is_some();
+            // A search that grows far beyond its usual size may be abandoned, unless the user asked
+            // to save or resume it.
             let may_give_up = is_whole && !has_checkpoints;
             stages.push(Stage::Written { may_give_up });
         }
@@ -207,6 +216,9 @@ impl CheckArgs {
         if has_seeds {
             stages.push(Stage::LastSeeds(count));
         }
+        // Written searches check their goals themselves. Without them, a last stage does so. The
+        // user's own bounds may put a goal out of reach, so all goals are required (*due*) only
+        // without such flags.
         if only_widens {
             stages.push(Stage::Goals {
                 are_all_due: is_whole,
@@ -319,7 +331,8 @@ impl CheckArgs {
             refuse!("this check of {system} has {searches} searches, too few for {parts} parts");
         }
         create_folder(&self.out)?;
-        // Divide the searches by their shipped times, which are the same on every host.
+        // Divide the searches by the times that ship with the program, which are the same on every
+        // host. `false` leaves out the times in the user's cache.
         let shipped = EtaCache::read(false);
         let known = |profile: &Profile| {
             let seconds = shipped.shipped_seconds(&command.line(profile.name));
@@ -341,6 +354,7 @@ impl CheckArgs {
                 "--for goes on after the usual searches, with bounds of its own; leave out yours"
             );
         }
+        // The usual number of seeds is accepted, and has no effect.
         if self.seeds.is_some_and(|count| count != LAST_SEEDS) && !is_whole {
             refuse!(
                 "a check within your own bounds has no simulations; leave out --seed-count, or the bounds"

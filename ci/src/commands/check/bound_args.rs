@@ -1,4 +1,8 @@
 //! The flags that choose bounds and settings, which `check` and `explore` share.
+//!
+//! A check *widens* by generating searches with ever larger bounds. `whole` is the name of the
+//! search within a system's default bounds. `--drift` limits how far one node's clock may get ahead
+//! of another's.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! The rows of a `check` report that say what the verdict covers, and what it leaves out.
+//!
+//! A *written* search, or *profile*, is one that the system predefines. The check *generates*
+//! further searches with ever wider bounds. A search is *whole* if it visited all its states, and
+//! *scripted* if it began after a prefix.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -19,6 +23,8 @@ use crate::commands::simulate::show::judged_line;
 const PAIRS_SHOWN_MAX: usize = 8;
 
 /// The cases that no search of a cluster checks; `docs/reference/model-checking.md` says why.
+/// Properties read a node's state through `shown`, which hides a node whose outputs still wait for
+/// its disk.
 const ALWAYS_EXEMPT: &str = "a node that waits for its disk, in properties that read `shown`; livelocks, which only simulations find";
 
 /// A heading and its text.
@@ -38,6 +44,8 @@ pub struct Exemption {
 /// Returns the rows on coverage, in the order in which they are printed.
 pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let report = &results.report;
+    // If all searches are generated, the main rows already count them, and there are no further
+    // ones.
     let generated = results.further_searches().map(generated_text);
     let mut rows = Vec::from_iter(generated.map(|text| ("generated", text)));
     // A violation makes the remaining rows irrelevant.
@@ -47,6 +55,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
 
     if let Some(frontier) = results.widened_frontier() {
         let mut limits_hit = report.limits_hit.clone();
+        // Leave out the limits on events that this system never has.
         limits_hit.retain(|limit| results.system.lacks(*limit).is_none());
         rows.extend(under_heading(
             "frontier",
@@ -201,8 +210,8 @@ pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     let mut exemptions = Vec::new();
     for property in holding {
         let reason = results.system.exemption(property.name);
-        // An invariant has no count, because it is evaluated in every state. It may still exempt
-        // some cases.
+        // `count` is the number of states in which the property was checked. An invariant has no
+        // count, because it is evaluated in every state. It may still exempt some cases.
         if property
             .count
             .map_or(reason.is_some(), |judged| judged < states)
@@ -249,6 +258,7 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
         match &exemption.reason {
             Some(reason) if judged == states => text = format!("{names}: {reason}"),
             Some(reason) => text += &format!("; {reason}"),
+            // The lines above already name the searches that skipped properties.
             None if is_explained => {}
             None => text += "; not where its precondition is false",
         }

@@ -51,6 +51,8 @@ const NAMED_IN_FULL: usize = 12;
 #[derive(Clone, Copy, Debug)]
 pub struct CompleteSearch {
     pub bounds: Bounds,
+    /// `Atomic` if disk writes (*persists*) are instant, and `Staged` if they take a separate step,
+    /// so that a crash can come first.
     pub host: Granularity,
     /// The prefix, if the search has one.
     pub from: Option<&'static str>,
@@ -257,6 +259,7 @@ impl Frontier {
             "or",
         )?;
 
+        // True if some complete search began after a prefix.
         let has_scripts = from_start().count() < self.searches.len();
         let which = if has_scripts { " without a prefix" } else { "" };
         Some(format!("no complete search{which} had {missing}"))

@@ -1,6 +1,11 @@
 //! Runs the generated searches of a check: a [`Generator`] proposes batches of searches until its
 //! budget of states is spent, and each search runs on one core. An unreached goal is no violation
 //! here.
+//!
+//! The generator works from the system's *ingredients*: its smallest useful searches, and the
+//! *features* (events and settings) to add to them. A *recovery property* says that from every
+//! state, some path without faults leads to progress. A *shard* is one of several hosts' parts of a
+//! check.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -44,12 +49,13 @@ pub struct GeneratedRun {
     pub whole: u64,
     /// The number of complete searches that began after a prefix.
     pub scripted: u64,
-    /// The number of complete searches with atomic persists.
+    /// The number of complete searches in which disk writes are instant.
     pub atomic: u64,
     pub states: u64,
     /// The states of the complete searches.
     pub whole_states: u64,
     pub seconds: f64,
+    /// The pairs of features that occurred together in some state, and those that did not.
     pub pairs: PairCoverage,
     /// The reason why the searches ended before the time of `--for` was up.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -79,7 +85,8 @@ pub struct Generation<'a> {
     undecided: usize,
     /// True if a time limit, and not a budget of states, ends the searches.
     ends_in_time: bool,
-    /// The properties that were violated only on a path with too many repeats.
+    /// The properties that were violated only after dozens of duplicates or crashes, as when a
+    /// counter overflows.
     dismissed: BTreeSet<&'static str>,
     /// The error of the first search whose states had no end.
     endless: Option<CheckError>,
@@ -96,6 +103,8 @@ impl<'a> Generation<'a> {
             .ingredients()
             .expect("only a cluster has this stage");
         let model = &plan.request.command.model;
+        // The ingredients are declared if the system names its own smallest searches. Otherwise
+        // those are derived from its default bounds.
         let (bounds, is_declared) = (&model.bounds, ingredients.is_declared());
         if bounds.are_given() {
             // If the flags apply to the default bounds, they apply to any bounds.
@@ -103,7 +112,8 @@ impl<'a> Generation<'a> {
             ingredients.fix_bounds(|own| bounds.apply_to(own, plan.system).unwrap_or(own));
         }
 
-        // Prefer the shipped sizes, because a shard has run only some of the written searches.
+        // Prefer the numbers of states that ship with the program, because a shard has run only
+        // some of the written searches. `false` leaves out the user's cache.
         let shipped = EtaCache::read(false);
         let states_of = |name: &str| {
             let own = written.profiles.iter().find(|search| search.name == name);
@@ -200,7 +210,7 @@ impl<'a> Generation<'a> {
         results: &mut CheckResults<'_>,
     ) -> anyhow::Result<()> {
         let request = self.plan.request;
-        // Each salt and each shard gets its own random sequence.
+        // Each value of `--salt` and each shard gets its own random sequence.
         self.generator
             .go_on(request.options.salt.rotate_left(32) ^ request.part().0 as u64);
         self.ends_in_time = true;
@@ -294,6 +304,8 @@ impl<'a> Generation<'a> {
         self.has_tried_write |= has_write;
         let outcome = match result {
             Ok(outcome) => outcome,
+            // A trial allows any number of some event. If it fails, a search with a finite bound
+            // follows.
             Err(Bounds(_) | Endless { .. }) if search.is_trial() => return Ok(None),
             // Some features exclude each other. The report lists pairs that never meet.
             Err(error @ (Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. })) => {
@@ -338,11 +350,13 @@ impl<'a> Generation<'a> {
             self.count_complete(&report);
             self.has_complete_write |= has_write;
             let complete = CompleteSearch::of(search.profile.bounds, &report);
+            // The last argument is true if the search checked all properties.
             results.add_complete(
                 complete,
                 &outcome.reached,
                 search.profile.property.is_none(),
             );
+            // The omissions are what the search left out, apart from the states beyond its bounds.
             results.omissions.add(outcome.omissions);
         }
         let limit = match &report.verdict {
@@ -357,6 +371,7 @@ impl<'a> Generation<'a> {
                 .properties
                 .iter()
                 .filter(|it| it.result == PropertyResult::NotReached);
+            // This search was wide enough for these goals, so the check must reach them somewhere.
             results.due_goals.extend(missed.map(|goal| goal.name));
             results.report.add_search(report);
         } else {
@@ -463,7 +478,8 @@ impl Batch<'_> {
             &options,
             search.extras.clone(),
             &mut |progress| {
-                // Shortening may take long, so let the watchdog know of the violation first.
+                // A violation was found, and the search for a shorter path to it may take long.
+                // Record it first, so that the watchdog can report it if it has to end the check.
                 if progress.phase == Phase::Shortening {
                     let repeat = command_of(system, &self.plan.request.command, search);
                     self.plan.findings.keep_violation(None, repeat);

@@ -1,4 +1,7 @@
-//! Says which seeded bugs a default check is known to find.
+//! Says which seeded bugs a default check is known to find, for the report of a valid check.
+//!
+//! A bug's `hosts` list what can find it: `run`, `simulate`, or a search in one of two modes. Disk
+//! writes are instant in the mode `atomic`, and take a separate step in `staged`.
 
 use tribunal_catalog::registered;
 use tribunal_machine::bugs::{Bug, MODELS};
@@ -24,19 +27,22 @@ pub fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> 
     })
 }
 
-/// Returns whether the bug can show on `host`. Staged persists include all behaviours of atomic
-/// ones.
+/// Returns whether a search in the mode `host` can find the bug. `staged` includes all behaviours
+/// of `atomic`.
 fn shows_on(bug: &Bug, host: Granularity) -> bool {
     host == Granularity::Staged || bug.hosts.contains(&host.name())
 }
 
+/// Returns whether a search can find the bug, in either mode.
 fn is_in_model(bug: &Bug) -> bool {
     bug.hosts.iter().any(|host| MODELS.contains(host))
 }
 
 /// Returns whether a default check finds the bug. A bug that needs its own bounds is found only if
-/// the system declares bases for generated searches.
+/// the system declares *bases*: the smallest searches in which it does its work, which generated
+/// searches then widen.
 pub fn is_found_by_usual_searches(system: &dyn System, bug: &Bug) -> bool {
+    // True if a predefined search finds the bug, so that it needs no bounds of its own.
     let is_written = bug.check_args.is_empty() || bug.check_args.contains(&"--profile");
     is_in_model(bug) && (is_written || has_bases(system))
 }

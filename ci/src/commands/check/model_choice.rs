@@ -1,5 +1,8 @@
 //! The model that `check` or `explore` works on: a system, its seeded bug, its bounds and its
-//! prefix.
+//! prefix. *Model* has stateright's sense here: the states and steps of a cluster.
+//!
+//! A *profile* is a search that the system predefines. A check can also *widen*: it generates
+//! searches with ever larger bounds, from the system's *ingredients*.
 
 use tribunal_catalog::lookup::{self, NameKind};
 use tribunal_machine::bugs::SEEDS;
@@ -18,6 +21,7 @@ use super::bound_args::{BoundArgs, BoundSet};
 pub struct ModelChoice {
     pub system: String,
     pub bug: Option<String>,
+    /// The value of `--host`, which says whether a disk write is instant or takes a separate step.
     pub host: Granularity,
     pub bounds: BoundArgs,
     pub profile: Option<String>,
@@ -50,7 +54,8 @@ impl ModelChoice {
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
         if let Some(bug) = &self.bug {
             let bug = lookup::bug(system.name(), system.bugs(), bug)?;
-            // An unrestricted check runs seeds too, so a bug that only seeds find needs no warning.
+            // `bug.hosts` lists what can find the bug, and `SEEDS` means only simulations. An
+            // unrestricted check runs those too, so such a bug needs no warning.
             if bug.hosts != SEEDS || !self.is_unrestricted() {
                 lookup::warn_if_hidden(bug, self.host.name());
             }
@@ -93,9 +98,13 @@ impl ModelChoice {
     /// Returns the predefined searches of the system, or a single search with the given prefix or
     /// bounds.
     pub fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
+        // A prefix asks for a single search. So do the user's bounds, unless this system applies
+        // them to each of its profiles.
         let is_one = self.from.is_some() || self.bounds.are_given() && !system.bounds_are_for_all();
         let is_narrow = self.bounds.base == BoundSet::Narrow;
         let widens = self.is_unrestricted() && system.ingredients().is_some();
+        // `--bounds narrow` widens less, and drops `WHOLE`, the search within the default bounds.
+        // Refuse the flag if it can do neither.
         if is_narrow && !widens && (is_one || !has_whole_and_others(system)) {
             refuse!(
                 "--bounds narrow drops the search `{WHOLE}` from several, which this check does not have; leave it out"
@@ -131,6 +140,8 @@ impl ModelChoice {
     /// Returns whether generated searches can replace all predefined ones. Predefined searches
     /// still run if the user names one or sets their size.
     pub fn needs_no_profiles(&self, system: &dyn System) -> bool {
+        // A default check leaves out a profile that is "on request", because generated searches go
+        // beyond its bounds anyway.
         let are_on_request = system.profiles().iter().all(|it| it.is_on_request);
         let is_named = self.profile.is_some() || self.from.is_some();
         are_on_request && !is_named && !self.bounds.choose_size()

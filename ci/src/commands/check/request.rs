@@ -1,6 +1,8 @@
 //! A check whose flags are resolved: its stages, in order, and their options.
 //!
-//! A *written* search is one that the system predefines. A *part* is one shard of a check.
+//! A *written* search is one that the system predefines. *Generated* searches get ever wider bounds
+//! from the check itself. A *seed* stands for one random simulation. A *part* is one shard of a
+//! check.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -37,12 +39,13 @@ pub enum Stage {
     /// Runs the written searches. With `may_give_up`, a search that grows far beyond its usual size
     /// is abandoned.
     Written { may_give_up: bool },
-    /// Generated searches, until their budget is spent.
+    /// Runs generated searches, until they have visited a fixed total of states.
     Generated,
     /// Simulates this number of seeds after the searches.
     LastSeeds(u64),
-    /// Checks that the goals were reached. Without written searches, this must wait until after the
-    /// other stages. The user's bounds may make some goals unreachable, so not all are always due.
+    /// Checks that the goals were reached, if there are no written searches, which would do that
+    /// themselves. Any earlier stage may reach a goal, so this one comes after them. `are_all_due`
+    /// is false if the user's bounds may make some goals unreachable.
     Goals { are_all_due: bool },
     /// Further seeds, for half of the time that the check may take.
     MoreSeeds { until: Duration },
@@ -78,6 +81,8 @@ impl CheckRequest {
             .map_or((1, 1), |it| (it.number, it.count))
     }
 
+    /// Returns whether the check has simulations. The first seeds are sometimes skipped, but the
+    /// last never are.
     pub fn has_seeds(&self) -> bool {
         self.stages
             .iter()

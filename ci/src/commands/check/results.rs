@@ -1,7 +1,9 @@
-//! The results that the stages of a check collect. Only [`super::verdict`] turns them into a
-//! verdict.
+//! The results that the stages of a check collect. The stages are simulations and searches. Only
+//! [`super::verdict`] turns the results into a verdict.
 //!
-//! A *written* search is one that the system predefines; the others are *generated*.
+//! A *written* search is one that the system predefines; the others are *generated*. A *seed*
+//! stands for one random simulation, and *fails* if it violates a property. With `--shard`, several
+//! hosts each run one *shard* of the check.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,10 +33,12 @@ pub struct CheckResults<'a> {
     pub due_goals: BTreeSet<&'static str>,
     /// Remarks that change no verdict.
     pub notes: Vec<String>,
+    /// The things that the searches left out, apart from the states beyond their bounds.
     pub omissions: Omissions,
     /// The number of written searches that never began, as after Ctrl-C or a violation.
     pub not_begun: usize,
-    /// The written searches that check no recovery property.
+    /// The written searches that check no liveness property, such as that the cluster can always
+    /// recover.
     pub without_liveness: Vec<&'static str>,
     /// The written searches that check a single property.
     pub of_one_property: Vec<&'static str>,
@@ -90,13 +94,14 @@ impl CheckResults<'_> {
     /// (`judges_all`).
     pub fn add_complete(&mut self, search: CompleteSearch, reached: &[Bounds], judges_all: bool) {
         let has_requests = |it: &Bounds| it.get(Limit::Operations) > 0 || it.get(Limit::Reads) > 0;
-        // A model without a cluster has no events to count.
+        // `reached` is empty for a system that is not modelled as nodes with clients. It has no
+        // events to count.
         self.requests.are_allowed |= !reached.is_empty() && has_requests(&search.bounds);
         self.requests.are_made |= reached.iter().any(has_requests);
 
         let is_event = |it: &Bounds, limit| limit != Limit::InFlight && it.get(limit) > 0;
-        // A system without clients may do all its work from the initial state, with no counted
-        // event.
+        // A system that can have writes must show some event to join the frontier. A system without
+        // clients may do all its work from the initial state, with no counted event.
         let needs_events = self.system.lacks(Limit::Operations).is_none();
         let has_events =
             |it: &&Bounds| !needs_events || Limit::ALL.into_iter().any(|limit| is_event(it, limit));
@@ -118,6 +123,7 @@ impl CheckResults<'_> {
 
     /// Replaces the results with the violation of a generated search.
     pub fn refute(&mut self, report: Report, repeat: String) {
+        // Drop a failed seed that violated the same property, because the search's path is shorter.
         self.seeds.defer_to(&report);
         self.report = report;
         self.is_all_generated = false;

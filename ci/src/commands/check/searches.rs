@@ -27,8 +27,8 @@ use super::{check_error, time_and_left, time_left};
 use crate::commands::watchdog::Findings;
 
 /// In an unrestricted check, a search is abandoned at this multiple of its usual number of states.
-/// Otherwise a bug that makes the states infinite would keep the check from ever reaching its
-/// seeds.
+/// Otherwise a bug that makes the states infinite would keep the check from ever reaching the
+/// simulations (*seeds*) that follow the searches.
 const GROWTH_MAX: u64 = 10;
 
 /// The multiple that applies once a search has been abandoned. The others will grow too, and the
@@ -52,7 +52,8 @@ pub struct SearchPlan<'a> {
     pub folder: Option<&'a Path>,
     /// True if a search that grows far beyond its usual size is abandoned.
     pub may_give_up: bool,
-    /// The limit on the states of all searches together, if earlier seeds have settled the verdict.
+    /// The limit on the states of all searches together. It is set if the simulations before them
+    /// found a violation or were interrupted, so that the check can no longer be valid.
     pub states_max: Option<u64>,
     pub journal: Option<&'a SearchJournal>,
     pub findings: &'a Findings,
@@ -67,6 +68,7 @@ pub struct SearchResults {
     pub refuting: &'static str,
     /// True if the first search that left the verdict unknown was abandoned for its size.
     pub has_overgrown: bool,
+    /// The things that the searches left out, apart from the states beyond their bounds.
     pub omissions: Omissions,
     pub complete: Vec<CompleteProfile>,
 }
@@ -172,6 +174,8 @@ impl Searches<'_> {
     /// Returns whether this report ends the check. With a seeded bug, a missed goal does not,
     /// because a later search may show what the bug breaks.
     fn is_refuted(&self, report: &Report) -> bool {
+        // `everywhere` marks a goal that every search with sufficient bounds must reach. Other
+        // goals need only one search, which may still come.
         let is_missed =
             |goal: &PropertyReport| goal.result == PropertyResult::NotReached && goal.everywhere;
         let is_correct_version = self.plan.options.bug.is_none();
@@ -223,7 +227,8 @@ impl Searches<'_> {
         extras.skips_liveness = self.plan.profiles[index].skips_liveness;
         let journal = self.plan.journal;
         let outcome = search_once(journal, system, options, extras, &mut |progress| {
-            // Shortening may take long, so let the watchdog know of the violation first.
+            // A violation was found, and the search for a shorter path to it may take long. Record
+            // it first, so that the watchdog can report it if it has to end the check.
             if progress.phase == Phase::Shortening {
                 let repeat = self.plan.commands[index].clone();
                 self.plan.findings.keep_violation(None, repeat);
@@ -269,6 +274,7 @@ impl Searches<'_> {
     /// has a limit.
     fn states_allowed(&self, index: usize) -> u64 {
         let (system, profile) = (self.plan.system.name(), self.plan.profiles[index].name);
+        // The usual sizes of the default searches ship with the program.
         match self.eta.shipped_states(system, profile) {
             Some(usual) if self.plan.may_give_up => STATES_ALLOWED_MIN.max(usual * self.growth_max),
             _ => u64::MAX,
@@ -321,6 +327,8 @@ impl Searches<'_> {
     /// nothing before a timeout, and some default searches allow no timeouts.
     fn excuse_empty_defaults(&mut self) {
         let is_empty = |report: &Report| report.states_unique < 2 && !report.is_cut_short;
+        // The default searches, for a system that defines none of its own, are all marked to run
+        // only on request.
         let are_defaults = self.plan.profiles.iter().all(|it| it.is_on_request);
         if !are_defaults || self.reports.iter().all(|(_, report)| is_empty(report)) {
             return;
@@ -370,7 +378,8 @@ pub fn search_once(
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<SearchOutcome, CheckError> {
     if !registered::is_own(system.name()) {
-        // SAFETY: no built-in system keeps a state of its model.
+        // SAFETY: this frees the parts of all states when the search ends, so no copy of a state
+        // may outlive the search. No built-in system keeps one.
         unsafe { extras.free_states() };
     }
 
@@ -410,6 +419,7 @@ fn progress_text(
 ) -> String {
     let mib = progress.memory.map(|bytes| bytes >> 20);
     let memory = mib.map(|mib| format!(", {mib} MiB"));
+    // A warning for the progress line, if the last attempt to save a checkpoint failed.
     let kept = match progress.is_unkept {
         true => "; cannot be saved: is the disk full?",
         false => "",

@@ -1,4 +1,6 @@
-//! The simulated seeds of an unrestricted check: some run before its searches, and more after them.
+//! The simulations of a check whose flags restrict neither its bounds nor its properties. Some run
+//! before its searches, and more after them. A *seed* stands for one simulation, and a *run* here
+//! is one batch of seeds.
 //!
 //! Seeds find most bugs within a second, whereas a search may take a minute. The seeds are fixed,
 //! so that all hosts give the same verdict.
@@ -159,6 +161,8 @@ impl<'a> CheckSeeds<'a> {
 
     /// Says in how many seeds the checker gave up on finding an order of the operations, if in any.
     pub fn unjudged_histories(&self) -> Option<String> {
+        // The count `WHOLE_HISTORY` exists only if the checker gave up on some seed, so this is
+        // never `Some(0)`.
         let unjudged = |run: &SeedRun| {
             let mut counts = run.report.judged().into_iter();
             let count = counts.find(|it| it.name == JudgedSeeds::WHOLE_HISTORY)?;

@@ -1,5 +1,9 @@
 //! One shard, or part, of a check: its results for `merge`, and the journal from which it resumes
 //! after a restart.
+//!
+//! The results are a table, with a *row* for each *written* search, which is one that the system
+//! predefines. The searches that the check generates, and its simulations (*seeds*), get a row only
+//! if they are not valid.
 
 use std::path::PathBuf;
 
@@ -54,7 +58,8 @@ impl<'a> Part<'a> {
         Ok(journal)
     }
 
-    /// Saves the results. The journal is kept only if a limit or Ctrl-C ended the part.
+    /// Saves the results. The journal is kept only if a limit or Ctrl-C ended the part before it
+    /// found a violation.
     pub fn finish(self, results: &CheckResults<'_>) -> anyhow::Result<()> {
         let Shard {
             number, count, out, ..
@@ -77,16 +82,19 @@ impl<'a> Part<'a> {
 
 /// Returns the result of a part that has just begun. It keeps the violations from an earlier start.
 fn begin(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
+    // The empty name selects the whole check, not one of its searches.
     let command = command.line("");
     let of = command.strip_prefix(&program::name()).unwrap_or(&command);
     let (plan, place) = (shard.searches.join("\n"), (shard.number, shard.count));
     let mut part = ShardResult {
         is_complete: false,
+        // The number of rows that `merge` expects from all parts together.
         pieces: shard.searches.len(),
         ..ShardResult::new(of.trim().to_owned(), plan, Some(place), Summary::default())
     };
 
     if let Some(earlier) = part.read_earlier(&shard.out)? {
+        // This start takes over no result as its own, so all earlier violations are kept.
         part.keep_violations_of(earlier, |_| false);
     }
     if let Some(note) = part.describe_earlier_violations(&shard.out) {
@@ -132,6 +140,8 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
     let is_refuted_by_search = report.violated().next().is_some();
     let has_own_row = seeds.failed().is_some() && !is_refuted_by_search;
     if are_written_valid && verdict != Verdict::Valid && !has_own_row {
+        // An invalid verdict, a limit or an undecided property comes from the generated searches.
+        // Any other unknown verdict is put down to the seeds.
         let is_of_seeds = verdict != Verdict::Invalid
             && results.gaps.limit.is_none()
             && results.gaps.undecided.is_none();
@@ -169,8 +179,8 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
     ShardResult {
         is_complete: true,
         seconds: time.as_secs_f64(),
-        // A search that refutes the system is the last to run, so only a valid part has a number of
-        // pieces.
+        // After a violation, the remaining searches do not run and have no rows. So only a valid
+        // part tells `merge` how many rows to expect; 0 means any number.
         pieces: if is_whole { part.pieces } else { 0 },
         states: report.states_unique,
         missed: results
@@ -178,6 +188,7 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
             .iter()
             .map(ToString::to_string)
             .collect(),
+        // `merge` requires a client request in at least one part, if any search allows one.
         has_requests: results
             .requests
             .are_allowed

@@ -1,4 +1,8 @@
 //! The output of `tribunal check`, as JSON and as text. `simulate` shares some of the helpers.
+//!
+//! A check runs the system's predefined searches (*profiles*), then *widens* by generating searches
+//! with ever larger bounds, and also simulates *seeds*. A *run* here is one batch of seeds, or all
+//! generated searches together.
 
 use std::time::Duration;
 
@@ -47,7 +51,7 @@ pub struct CheckJson {
     never_happened: Vec<&'static str>,
     /// The properties that were checked in only some of the states.
     exemptions: Vec<Exemption>,
-    /// The searches that check no recovery property.
+    /// The searches that check no liveness property, such as that the cluster can always recover.
     without_liveness: Vec<&'static str>,
     /// The properties that a search checks only with `--property`.
     on_request: Vec<&'static str>,
@@ -84,6 +88,8 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         repeat,
         ..
     } = results;
+    // `seen` is the batch of seeds that the report shows, and `refutes` the batch with a violation,
+    // if there is one.
     let (seen, refutes) = (seeds.main_run(), seeds.failed());
     let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
     let broken = broken.filter(|property| property.result == PropertyResult::Violated);
@@ -102,6 +108,8 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         engine: report.engine.name(),
         salt: report.salt,
         bounds: object(report.bounds.clone()),
+        // `on_ways` counts the states on the paths that were tried to see whether the cluster can
+        // recover.
         states: json!({
             "generated": report.states_generated,
             "unique": report.states_unique,
@@ -110,6 +118,8 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         depth: report.depth,
         memory_bytes: report.memory_peak,
         collision_probability: report.collision_probability(),
+        // `own_bound` names a bound that the system itself defines, such as its number of rounds,
+        // if a search hit it.
         limits_hit: limits_hit.chain(results.omissions.own_bound).collect(),
         coverage: coverage(actions(report), &report.properties),
         properties: properties.map(property_json).collect(),
@@ -212,6 +222,8 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
         "kind": property.kind.word(),
         "result": property.result.word(),
     });
+    // For an undecided property, `why` describes the state in which it stayed undecided, with a
+    // line for each node.
     if property.result == PropertyResult::Violated {
         object["why"] = json!(property.why);
         // A path that begins with a prefix is not known to be the shortest.
@@ -330,6 +342,7 @@ fn all_tables(report: &Report) -> String {
 fn coverage_text(results: &CheckResults<'_>) -> String {
     let report = &results.report;
     let states = with_commas(covered::state_count(results));
+    // `whole` counts the generated searches that visited all their states.
     let generated = results.generated.as_ref().map_or(0, |run| run.whole);
     match report.profiles.len() as u64 + generated {
         0 | 1 => {
@@ -529,6 +542,8 @@ pub(crate) fn property_rows(properties: &[PropertyReport], counted_in: CountedIn
             (PropertyKind::Sometimes, Some(count)) => {
                 format!("in {} {reached_in}", with_commas(count))
             }
+            // Only a liveness property has a count: that of the states from which recovery was
+            // checked.
             (PropertyKind::Always, Some(count)) if property.result != PropertyResult::Violated => {
                 format!("from {} {reached_in}", with_commas(count))
             }
@@ -568,7 +583,8 @@ fn figure_rows(report: &Report) -> Builder {
 /// Names the bounds that kept a search from further states, if any.
 pub(super) fn bounds_reached(results: &CheckResults<'_>) -> Option<String> {
     let report = &results.report;
-    // A bound of 0 is always reached, which says nothing.
+    // A bound of 0 is always reached, which says nothing. `report.bounds` is used to recognise such
+    // a bound only if there is a single search, since several have different bounds.
     let hit = report.limits_hit.iter().filter(|limit| {
         !report.never.contains(limit)
             && (report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0)))

@@ -1,4 +1,8 @@
 //! Runs the stages of a check in order, until one settles the verdict.
+//!
+//! A *seed* stands for one random simulation, and *fails* if it violates a property. A *written*
+//! search is one that the system predefines. *Generated* searches get ever wider bounds from the
+//! check itself, and a `Generation` runs them.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -54,6 +58,7 @@ impl<'a> CheckPlan<'a> {
             // Even after a failed seed, the first searches run, because they may find a shorter
             // counterexample.
             Stage::Written { may_give_up } => self.run_written(may_give_up, results),
+            // Without written searches, a few generated ones look for that shorter counterexample.
             Stage::Generated if has_failed_seed && results.is_all_generated => {
                 let mut generation = Generation::new(self, &results.report)?;
                 generation.limit_to(STATES_AFTER_SEED);
@@ -74,6 +79,7 @@ impl<'a> CheckPlan<'a> {
             }
             Stage::MoreSeeds { until } => {
                 let left = until.saturating_sub(self.began.elapsed());
+                // Seeds get half of the time of `--for`, and further searches the rest.
                 results.seeds.run_until(until / 2, left)
             }
             Stage::MoreSearches { until } => {
@@ -103,6 +109,7 @@ impl<'a> CheckPlan<'a> {
             of_one_property: self.names_of(|profile| profile.property.is_some()),
             seeds: CheckSeeds::new(request, self.findings.clone(), self.began),
             generated: None,
+            // The empty name selects the whole check, not one of its searches.
             repeat: request.command.line(""),
             missed_goals: Vec::new(),
             has_own_bounds: request.command.model.bounds.are_given(),
@@ -111,7 +118,8 @@ impl<'a> CheckPlan<'a> {
         }
     }
 
-    /// Runs the system's predefined searches, and adds their results.
+    /// Runs the system's predefined searches, and adds their results. With `may_give_up`, a search
+    /// that grows far beyond its usual size (is *overgrown*) is abandoned.
     fn run_written(self, may_give_up: bool, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         let request = self.request;
         let states_max = match results.seeds.failed() {
@@ -132,6 +140,8 @@ impl<'a> CheckPlan<'a> {
         })?;
 
         let mut report = searched.report;
+        // Drop a failed seed if a search violated the same property, because the search's path is
+        // shorter.
         results.seeds.defer_to(&report);
         // Another shard may reach these goals, so leave them to `merge`.
         if results.is_shard {

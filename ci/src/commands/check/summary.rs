@@ -27,6 +27,8 @@ pub fn to_text(results: &CheckResults<'_>) -> String {
         rows.push(("searches", searches_text(report, not_begun)));
         rows.extend(failed_searches(report).into_iter().map(|text| ("", text)));
     }
+    // Without predefined searches, this row counts those that the check generated itself. Otherwise
+    // they get a separate row below.
     if let Some(run) = results
         .generated
         .as_ref()
@@ -79,6 +81,8 @@ fn searches_text(report: &Report, not_begun: usize) -> String {
     for search in &report.profiles {
         match search.verdict {
             Verdict::Valid => valid += 1,
+            // A search that misses a goal is invalid too. But if another search found a violation,
+            // the missed goal is only a side effect.
             Verdict::Invalid if has_only_missed_a_goal(report, search) => unviolated += 1,
             Verdict::Invalid => invalid += 1,
             Verdict::Unknown(_) => unknown += 1,

@@ -2,6 +2,9 @@
 //!
 //! The first rule that matches decides, and a check that matches none is valid. A test compares the
 //! manual's table with this one.
+//!
+//! A goal is *due* if the check must reach it. The user's own bounds may be too tight for some
+//! goals, which are then not due.
 
 use tribunal_search::report::{PropertyResult, Verdict};
 use tribunal_terminal::units::with_commas;

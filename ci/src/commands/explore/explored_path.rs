@@ -41,8 +41,8 @@ pub struct ExploredPath {
     pub given: Vec<Limit>,
     /// The simulation in which the path was found, if any.
     pub seed: Option<SimulatedSeed>,
-    /// True once a state took too long to check. From then on, only the last state is checked in
-    /// full.
+    /// True once a liveness property took too long to decide in some state. From then on,
+    /// properties are checked only in the last state of the path.
     was_undecided: bool,
     /// The indices of the prefix's steps.
     prefix: Vec<usize>,
@@ -139,6 +139,8 @@ impl ExploredPath {
     /// Appends a step, and records the violations in the state after it. A property about paths
     /// thus stays violated, even if later states satisfy it.
     fn push(&mut self, index: usize, mut step: ExploredStep, after: Arc<dyn ExploredState>) {
+        // `describe` checks the properties, which takes a search for those about liveness.
+        // `undecided` lists those that ran out of time.
         let view = (!self.was_undecided).then(|| Arc::new(after.describe()));
         if let Some(view) = &view {
             self.was_undecided = !view.undecided.is_empty();
@@ -195,6 +197,9 @@ impl ExploredPath {
     fn events_left(&self, limit: Limit) -> Option<u8> {
         let most = self.options.bounds.get(limit);
         let is_simulated = self.seed.is_some() && most > 0;
+        // A limit that a flag has set always applies. Any other applies unless its event is in
+        // `UNLIMITED`, or the path comes from a simulation that allowed the event: the bounds of
+        // such a path are only defaults for searches.
         let applies = self.given.contains(&limit) || !UNLIMITED.contains(&limit) && !is_simulated;
         applies.then(|| most.saturating_sub(self.events_spent(limit)))
     }
@@ -218,6 +223,7 @@ impl ExploredPath {
         if let Some(seed) = &self.seed {
             return seed.explore.clone();
         }
+        // The empty name adds no `--profile` to the model's own flags.
         self.model.command_line("explore", "")
     }
 
@@ -305,6 +311,8 @@ impl ExploredPath {
         // Offer each possible step, unless it needs an event whose limit is used up.
         let (mut next, mut exhausted) = (Vec::new(), BTreeSet::new());
         for (index, (step, _)) in (0..).map_while(|index| end.take(index)).enumerate() {
+            // Only a client that may retry would notice a lost response, so such a step needs a
+            // retry to be left.
             let needs = [step.spends, step.loses_answer.then_some(Limit::Retries)];
             match needs.iter().flatten().find(|it| used_up.contains(it)) {
                 Some(limit) => drop(exhausted.insert(limit.name())),
@@ -314,6 +322,8 @@ impl ExploredPath {
         let is_cluster = self.exploration.script.is_some();
         let is_known = |it: &Limit| is_cluster && self.system.lacks(*it).is_none();
         let planned = [Limit::Operations, Limit::Reads].into_iter();
+        // The page suggests raising the limits in `exhausted` to get more steps. Always suggest
+        // more writes and reads, if the system has them.
         exhausted.extend(planned.filter(is_known).map(Limit::name));
         let before = self.steps.iter().rev().nth(1);
         let before = before.map_or(&self.exploration.start, |it| &it.after);

@@ -1,5 +1,8 @@
 //! The explorer's introduction to a seeded bug: what the bug does, and where to look for its
 //! violation.
+//!
+//! `walk` is the path of steps that the user is exploring, with its model. A bug's `hosts` list
+//! what can find it: `run`, `simulate`, or a search with `--host atomic` or `--host staged`.
 
 use serde::Serialize;
 use tribunal_histories::escape::shell_word;
@@ -57,7 +60,10 @@ fn missing_flags(walk: &ExploredPath, bug: &Bug) -> Option<String> {
     let needed = needed.filter(|flag| flag[0] != "--property");
     let mut needed: Vec<String> = needed.map(shell_line).collect();
 
+    // The empty name adds no `--profile` to the model's own flags.
     let given = walk.model.flags("");
+    // Disk writes are instant with `atomic`. Some bugs need a crash during a write, which only
+    // `staged` allows.
     let is_staged_only = !bug.hosts.contains(&"atomic") && walk.model.host == Granularity::Atomic;
     if is_staged_only {
         needed.push("--host staged".to_owned());
@@ -68,6 +74,7 @@ fn missing_flags(walk: &ExploredPath, bug: &Bug) -> Option<String> {
     Some(needed.join(" "))
 }
 
+/// Returns the `run` command that finds the bug, if only real processes show it.
 fn run_command(walk: &ExploredPath, bug: &Bug) -> Option<String> {
     if bug.hosts != RUN {
         return None;

@@ -1,4 +1,7 @@
 //! Continues a path that `check`, `simulate` or `explore` has saved.
+//!
+//! A saved path has its steps in words, and usually a *script*: the same steps as inputs for real
+//! processes, with the bounds. A `walk` is a path that has been rebuilt for the explorer.
 
 use std::path::Path;
 
@@ -43,6 +46,7 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         |it| &it.name,
     )?;
     let script = property.script();
+    // The file has a script, but in a form that this version cannot read.
     if script.is_none() && property.has_script() {
         return Err(saved.other_version());
     }
@@ -50,7 +54,8 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         Some(script) => script.bounds,
         None => bounds_without_cluster(&saved, &*system),
     };
-    // A simulation's path may end with a phase of healing and waiting, which the script lacks.
+    // A simulation's path may end with an entry that stands for a whole phase of healing and
+    // waiting. The script lacks that entry, so its length tells the steps from the phase.
     let path = &property.path;
     let scripted = script.map_or(path.len(), |script| script.steps.len());
     let (steps, phase) = path.split_at(scripted.min(path.len()));
@@ -77,6 +82,8 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
     // instead.
     for limit in Limit::ALL {
         if seed.is_some() && bounds.get(limit) == u8::MAX {
+            // Halts and damaged disks stay off unless the system allows them by default. Any other
+            // event is allowed at least once.
             let is_fault = matches!(limit, Limit::Halts | Limit::Damages);
             let usual = system.default_bounds().get(limit);
             bounds = bounds.with(limit, usual.max((!is_fault).into()));
@@ -86,12 +93,14 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
     // seed.
     let is_searched = seed.is_none();
     let from = saved.from.as_deref();
+    // With several paths, `from` need not be the prefix of this one.
     let from = from.filter(|_| is_searched && paths.len() == 1);
     let host = saved.host.as_deref().filter(|_| is_searched);
     let mut model = ModelChoice {
         bug: saved.bug.clone(),
         bounds: BoundArgs::of(&*system, &bounds),
         from: Some(from.unwrap_or(START).to_owned()),
+        // A simulation always takes disk writes as separate steps, which is `Staged`.
         host: host
             .and_then(Granularity::named)
             .unwrap_or(Granularity::Staged),
@@ -100,6 +109,8 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
 
     let walk = follow(&model, seed.as_ref(), steps)?;
     let is_shown = |walk: &ExploredPath| walk.violations().any(|it| it.property == property.name);
+    // Accept the path if it shows its violation, or if it cannot be expected to: it has none (`why`
+    // is empty), or the violation came only in the final phase.
     if let Some(walk) =
         walk.filter(|it| is_shown(it) || property.why.is_none() || !phase.is_empty())
     {
@@ -130,6 +141,8 @@ fn follow(
     };
     for reductions in choices {
         let mut walk = ExploredPath::with(model.clone(), seed.cloned(), *reductions)?;
+        // `given` lists the limits that the user set with flags. These bounds come from the file
+        // instead, so they must not restrict the user's steps.
         walk.given.clear();
         // Drop the model's prefix: the saved steps begin at the initial state.
         walk.go_to("")?;

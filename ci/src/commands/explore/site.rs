@@ -23,6 +23,7 @@ use crate::commands::serve;
 
 struct ExplorerSite {
     page: String,
+    /// The path of steps that the last request named.
     walk: Mutex<ExploredPath>,
     /// The control of the latest search. A new search stops that one.
     search: Mutex<Arc<SearchControl>>,
@@ -49,6 +50,7 @@ pub fn serve(
     let served = Arc::clone(&site);
     let what = format!("exploring {title}");
     let address = server::until_interrupted(address, &what, move |request| served.respond(request));
+    // Stop the real processes now. The server's threads may still hold the site.
     drop(site.processes.lock().take());
     serve::finish("explore", began, json!({ "address": address? }), format)
 }

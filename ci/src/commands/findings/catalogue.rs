@@ -1,4 +1,5 @@
-//! The published findings, each followed by its control.
+//! The published findings about third-party systems that `tribunal findings` reproduces. Each is
+//! followed by its *control*: a similar run that must be valid.
 
 use tribunal_terminal::exit::Conclusion;
 

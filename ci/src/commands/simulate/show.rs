@@ -31,11 +31,15 @@ pub struct SimulateJson {
     seeds: Value,
     steps: u64,
     virtual_time: f64,
+    /// A hash of all steps. The same program and seeds give the same one.
     digest: String,
     operations: Value,
     faults: Vec<Value>,
     coverage: Value,
+    /// The number of seeds in which the cluster served again after the heal, and the longest time
+    /// that took.
     healed: Value,
+    /// For each progress property, the number of seeds that checked it.
     judged: Vec<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     failing: Option<Value>,
@@ -120,6 +124,7 @@ pub fn judged_line(count: &JudgedSeeds) -> String {
 
 fn failing_json(failing: &FailingSeed) -> Value {
     let conditions = object(failing.conditions.clone());
+    // `drawn` is the number of random steps until the violation, before the path was shortened.
     json!({ "seed": failing.seed, "steps": failing.drawn, "conditions": conditions })
 }
 
@@ -151,6 +156,7 @@ pub fn findings_text(report: &Report, detail: Detail) -> String {
     let mut properties = report.properties.iter();
     let violated = properties.find(|property| property.result == PropertyResult::Violated);
     if let (Some(failing), Some(property)) = (&report.failing, violated) {
+        // `first` is the first seed that failed. Another is shown if its path is easier to follow.
         let FailingSeed { seed, first, .. } = failing;
         let why = match seed == first {
             true => String::new(),

@@ -120,8 +120,9 @@ pub fn read(path: &Path, validate: Validator) -> anyhow::Result<Vec<SuiteEntry>>
     Ok(entries)
 }
 
-/// Returns the position of an error in the file. An error in the command points at the variant,
-/// unless the entry has the same error without it.
+/// Returns the position of an error in the file. A *variant* is a `with` table, which repeats an
+/// entry with further flags. An error in the command points at the variant, unless the entry has
+/// the same error without it.
 fn error_position(
     written: &RawEntry<'_>,
     wrong: &(&'static str, String),
@@ -163,7 +164,7 @@ fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str,
         let why = "expected `seeds` next to `every_seed`";
         return Some(("every_seed", why.to_owned()));
     }
-    // 0 is allowed if all seeds run only for the table.
+    // With `every_seed`, 0 is allowed: the entry then only measures how many seeds find a bug.
     let fewest = usize::from(!entry.every_seed);
     let wrong = |least: &usize| !(fewest..=seeds).contains(least);
     entry.at_least.filter(wrong).map(|_| {

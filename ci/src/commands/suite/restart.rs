@@ -40,7 +40,9 @@ struct DecidedEntry {
     run: Option<PathBuf>,
     command: String,
     reason: Option<String>,
+    /// The number of seeds that had the expected verdict, of those that ran.
     seeds: Option<SeedsMet>,
+    /// The differences from the suite's baseline that failed the entry.
     changed: Vec<String>,
     failure_kind: Option<String>,
 }
@@ -74,8 +76,9 @@ impl SuitePart {
     fn go_on_from(&mut self, earlier: ShardResult, entries: &[SuiteEntry], needs_figures: bool) {
         let decided: Vec<DecidedEntry> = earlier.read_progress().unwrap_or_default();
         for (place, entry) in entries.iter().enumerate() {
-            // Run an entry again if its figures are needed for a baseline or for the table of bugs:
-            // the file lacks them.
+            // The file has only verdicts, and no measurements. So run an entry again if a new
+            // baseline needs its measurements, or if it measures how often and how fast its seeds
+            // find a bug.
             if let Some(known) = decided.iter().find(|it| it.place == place)
                 && !needs_figures
                 && !entry.every_seed
@@ -99,6 +102,8 @@ impl SuitePart {
             let mut same = self.taken_over.iter().filter(|it| it.name == name);
             same.any(|it| it.conclusion() == Conclusion::Invalid)
         };
+        // The closure selects the violations that this start reports as its own. The others are
+        // kept as earlier violations.
         self.result
             .keep_violations_of(earlier, |row| is_taken_over(&row.name));
         if let Some(note) = self.result.describe_earlier_violations(&self.folder) {
@@ -118,6 +123,7 @@ impl SuitePart {
 
     /// Saves all results. The progress for a restart is kept only after an interrupt.
     pub fn finish(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
+        // Even after an interrupt, every entry has a row: those that did not run are unknown.
         self.result.is_complete = true;
         if !self.is_interrupted {
             self.result.progress = serde_json::Value::Null;

@@ -1,4 +1,7 @@
-//! Runs one entry of a suite, seed after seed, until its result is decided.
+//! Runs one entry of a suite, seed after seed, until its result is decided. An entry with
+//! `every_seed` runs all its seeds, to measure how often they find a bug.
+//!
+//! A suite's *baseline* is a file with earlier results, which `--compare` checks against.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -98,6 +101,7 @@ pub struct EntryResult {
     /// The way in which the entry failed, in words that other entries may share.
     #[serde(skip)]
     pub failure_kind: Option<String>,
+    /// The measurements that a baseline records, such as the number of states.
     #[serde(skip)]
     pub figures: EntryFigures,
     /// The fastest failing run, if it is to be shrunk.
@@ -108,6 +112,8 @@ pub struct EntryResult {
     pub place: usize,
     #[serde(skip)]
     pub began_unix_ms: u64,
+    /// The words of the entry's command as the file has them. `command` is the line that repeats
+    /// the deciding seed.
     #[serde(skip)]
     pub words: Vec<String>,
 }
@@ -381,6 +387,8 @@ impl<'a> SeedResults<'a> {
     /// Returns the result of the seed that decided the entry, with the counts of all seeds.
     fn deciding_result(&self) -> EntryResult {
         let tally = self.tally;
+        // With `at_least = 0`, the tally can be met although no seed had the expected verdict.
+        // There is then no expected result to show.
         let mut result = match &self.unexpected {
             Some(unexpected) if !tally.is_met() || tally.met == 0 => unexpected.clone(),
             _ => self.expected.clone(),

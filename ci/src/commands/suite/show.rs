@@ -54,6 +54,7 @@ fn result_line(item: &EntryResult) -> String {
 }
 
 pub fn outcome(item: &EntryResult) -> String {
+    // An entry with `at_least = 0` expects nothing: any verdict passes.
     let expected = match item.expects_nothing() || item.verdict == Ending::Verdict(item.expected) {
         true => String::new(),
         false => format!(", expected {}", item.expected),
@@ -65,9 +66,11 @@ pub fn outcome(item: &EntryResult) -> String {
     format!("{}{expected}{}", item.verdict, seeds.unwrap_or_default())
 }
 
-/// Returns the lines that explain a failed entry: the reason, the command and the folder.
+/// Returns the lines that explain a failed entry: its differences from the baseline, the reason,
+/// the command and the folder.
 pub fn details(item: &EntryResult) -> Vec<String> {
     let mut details = item.changed.clone();
+    // The reason may contain a long counterexample, so show only its beginning.
     let why = item.reason.as_deref().map(|why| first_lines(why, 13));
     details.extend(why.iter().flat_map(|why| why.lines().map(str::to_owned)));
     details.push(item.command.clone());
@@ -93,6 +96,8 @@ pub fn list(entries: &[SuiteEntry]) -> String {
             true => String::new(),
             false => format!(" [{}]", entry.tags.join(", ")),
         };
+        // With `at_least = 0`, any verdict passes, and the entry only counts the seeds that have
+        // the expected one.
         let expected = match entry.at_least {
             Some(0) => format!("counts {} verdicts", entry.expected),
             _ => format!("expects {}", entry.expected),

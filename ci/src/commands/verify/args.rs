@@ -1,4 +1,5 @@
-//! The flags of `verify`, and the one place where they become a [`Reading`].
+//! The flags of `verify`, and the one place where they become a [`Reading`]: the typed options that
+//! say how to read and check a history.
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;

@@ -1,9 +1,14 @@
 //! Explains a violation in a long log with equal times from only its broken keys, which are those
 //! with no valid order.
 //!
-//! Each further reading of such a log takes as long as its check. But keys that are invalid by
-//! themselves make the whole log invalid, so they can represent it: in the counterexample, and in
-//! questions whose answers cannot excuse them.
+//! Where times are equal, `verify` first checks the log in a *guessed* order. A counterexample
+//! should rest only on the order that the times *prove*. A log may also be ambiguous, for example
+//! about the meaning of nil, and `verify` tries each answer to such a *question*. Each of these
+//! steps *reads* the log again.
+//!
+//! Each further reading of a long log takes as long as its check. But keys that are invalid by
+//! themselves make the whole log invalid. So it is enough to read those keys again: for the
+//! counterexample, and for each question whose answers all leave them invalid.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +29,8 @@ use super::understood;
 const CALLS_MAX: usize = 100_000;
 
 /// Checks the broken keys of `guessed` again, in the order that the log proves and not in the
-/// guessed one. Returns `None` if only the whole log can show the violation.
+/// guessed one. `blamed_process` is the client whose own order of calls probably shows the
+/// violation. Returns `None` if only the whole log can show it.
 pub fn explain(
     guessed: &Checked,
     blamed_process: Option<u64>,
@@ -35,6 +41,8 @@ pub fn explain(
     else {
         return Ok(None);
     };
+    // `about_sessions` is the question whether several threads share a client's name. Its answer
+    // changes the proved order, so such a log is read as a whole.
     let may_have_threads = packed.outline.open_order.about_sessions.is_some();
     if packed.pairs().len() <= CALLS_MAX || may_have_threads {
         return Ok(None);
@@ -53,8 +61,9 @@ pub fn explain(
         return Ok(None);
     }
 
-    // If the keys are invalid even when nil says nothing and repeated lines are optional, neither
-    // question can change the verdict.
+    // Try the most lenient answers to two questions: a read of nil may have found any value, and a
+    // line that repeats another may be a copy rather than a call. If the keys are still invalid,
+    // neither question can change the verdict.
     let lenient = Reading {
         nil: reading.nil.or(Some(Nil::Unknown)),
         ..reading.clone()
@@ -63,11 +72,14 @@ pub fn explain(
     if let Some(rest) = history.with_optional_repeats()
         && check_part(rest, &lenient)?.verdict() == Invalid
     {
+        // These two lines withdraw the questions about nil and about repeated lines.
         history.says_nothing = true;
         history.settle_repeated_lines();
     }
 
     let other_keys = judged.broken.len() - keys.len();
+    // A few keys may leave a doubt about initial values that the whole log does not. Record that,
+    // so that the user is not asked.
     let is_initial_known = match guessed.case.judge {
         Judge::History(checker) => initial_values::ask_for_values(&guessed.case, checker).is_none(),
         _ => false,

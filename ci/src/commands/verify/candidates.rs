@@ -68,8 +68,9 @@ pub struct Summary {
     pub verdict: Conclusion,
     /// The reason for an unknown verdict.
     pub reason: Option<String>,
-    /// The extent to which the history can be explained: minus the number of events after the first
-    /// that no order explains.
+    /// A measure of how far into the history the violation lies. It is minus the number of events
+    /// after the first that no order explains. Of several invalid candidates, the one with the
+    /// highest reach is reported.
     pub reach: Option<i64>,
     /// The questions whose answers may change the verdict.
     pub questions: Vec<Question>,
@@ -119,7 +120,8 @@ impl Budget {
 
 impl<'a> Candidates<'a> {
     /// Checks the user's own reading, which is already `loaded`, and then all candidates that
-    /// follow from it, depth first.
+    /// follow from it, depth first. `notice` announces a certain violation before its report is
+    /// ready.
     pub fn explore(
         subject: &'a Subject,
         reading: &Reading,
@@ -163,6 +165,8 @@ impl<'a> Candidates<'a> {
             _ => load(FilePrompt::new(self.subject, reading))?,
         };
         let mut budget = Budget::new(reading.time());
+        // `check_proved` relies only on the order that the file's times prove, not on a guess for
+        // equal times.
         ties::check_proved(case, reading, &mut budget, &EarlyNotice::none())
     }
 
@@ -234,6 +238,7 @@ impl<'a> Candidates<'a> {
 
         let earlier = || self.all.iter().filter(|it| it.origin == candidate.origin);
         let differs = |it: &Candidate| matches!(&it.finding, Finding::Checked(it) if it.verdict != usual.verdict);
+        // Once the candidates have taken this long in total, fewer answers are enough.
         let is_slow = self.budget.begun.elapsed() > DOUBT_TIMEOUT;
         (earlier().count() >= ANSWERS_SHOWN || is_slow) && earlier().any(differs)
     }
@@ -247,6 +252,8 @@ impl Candidate {
             origin: Some((position, question)),
             answer: answer.clone(),
             reading: self.reading.with(earlier).with(answer),
+            // An answer to a checked candidate comes with the usual answers to its earlier
+            // questions, and counts double.
             depth: self.depth + 1 + usize::from(self.has_verdict()),
             finding: Finding::Skipped,
         };
@@ -267,6 +274,7 @@ impl Candidate {
             // candidate raises the later questions again.
             Finding::Checked(Summary { questions, .. }) => {
                 let mut successors = Vec::new();
+                // Begin with the last question, whose candidates raise no later ones.
                 for (number, question) in questions.iter().enumerate().rev() {
                     let usual = questions[..number].iter().flat_map(|it| it.answers.first());
                     let earlier = usual.fold(Answer::default(), Answer::and);
@@ -297,5 +305,6 @@ pub fn reading_limit(error: &anyhow::Error) -> Option<LimitReached> {
 fn reach_of(checked: &Checked) -> Option<i64> {
     let (witness, _) = checked.judged.as_ref()?.witness.as_ref()?;
     let last = WitnessFields::of(witness).end_of_prefix()?;
+    // Each operation has two events: its invocation and its completion.
     Some(last as i64 - 2 * checked.report.operations as i64)
 }

@@ -1,5 +1,8 @@
 //! Finds the verdict of one reading of a history, for `tribunal verify`. The module `explain`
 //! diagnoses it afterwards.
+//!
+//! A *reading* is one way to interpret a file. Where calls have equal times (*ties*), the file does
+//! not prove their order, and its reader has to *guess* one.
 
 use std::collections::BTreeSet;
 
@@ -40,8 +43,14 @@ pub struct Checked {
 /// Further results of checking a history whose calls have equal times.
 #[derive(Clone, Copy)]
 pub struct TiedCheck {
+    /// True if the history is also linearizable in the guessed order; `None` if that was not
+    /// decided.
     pub is_guess_right: Option<bool>,
+    /// True if each key is valid and all keys have one order together; `None` if that was not
+    /// decided.
     pub do_keys_agree: Option<bool>,
+    /// For an invalid history, the process whose own order of operations probably shows the
+    /// violation.
     pub blamed_process: Option<u64>,
 }
 
@@ -94,6 +103,8 @@ pub fn check_guessed(
     reading: &Reading,
     notice: &EarlyNotice,
 ) -> anyhow::Result<Checked> {
+    // Only the search for an order can undo the guess. A user's checker gets the events as they
+    // are, so it needs the usual check.
     let has_own_check = case.programs.is_some_and(OwnPrograms::has_check);
     let (Judge::History(checker @ Checker::Order(spec)), false) = (case.judge, has_own_check)
     else {
@@ -114,6 +125,7 @@ pub fn check_guessed(
     let Some(mut tied) = prepared.and_then(|it| of_tied(&it, &options)) else {
         return check(case, reading, notice);
     };
+    // A user's model may have crashed or misbehaved during the search. There is then no verdict.
     own::check_model(&case, reading)?;
 
     let report = empty_report(&case);
@@ -159,6 +171,8 @@ fn judge_history(
 
     // Use the full history, because only it knows where in the file a malformed operation is.
     let history = case.full_history(reading)?;
+    // The report lists the lines of transactions itself, so the checker's text need not name their
+    // events.
     let names = ClientNames::of(&case.history).without_events();
     let judged = checker.judge_with_names(&history, nil, engine, limits, names);
     own::check_model(case, reading)?;
@@ -194,6 +208,7 @@ fn summarize(
         engine: reading.engine.map(Engine::name),
         verdict: judged.verdict,
         reason: judged.reason.clone(),
+        // The reason why this specification was chosen, if the file names none.
         because: case.history.because.clone(),
         ..report
     }

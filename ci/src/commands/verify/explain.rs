@@ -1,5 +1,5 @@
-//! Builds the final report for the one reading of a history that `verify` reports: its diagnosis,
-//! its HTML page, and the comparison with its run.
+//! Builds the final report for the one reading (interpretation) of a history that `verify` reports:
+//! its diagnosis, its HTML page, and the comparison with its run.
 
 use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::CheckerReport;
@@ -24,6 +24,8 @@ pub fn explain(
     page: Option<&PageTarget>,
 ) -> anyhow::Result<FileReport> {
     let (case, mut report) = (&checked.case, checked.report);
+    // `understood` shows how sample lines of the log were read. If only the broken keys of a long
+    // log were checked again (`part`), it already describes the whole log.
     if case.part.is_none() {
         report.understood = understood::describe(case);
     }
@@ -38,6 +40,7 @@ pub fn explain(
                 is_order_guessed: checked.ties.is_some(),
             };
             explainer.add_to(&mut report, page);
+            // With `--certificate`, write an order of the transactions that proves their level.
             transactions::write_certificate(case, checker, judged, reading)?;
         }
 
@@ -47,6 +50,8 @@ pub fn explain(
 
     own::add_check(case, checked.own_check, &mut report);
     if case.judge == Judge::OwnCheck {
+        // The user's checker may have missed a field of the log that changes what an operation
+        // does. The verdict is then unknown.
         own::doubt_lost_fields(case, reading, &mut report);
     }
     Ok(report)
@@ -65,6 +70,7 @@ impl Explainer<'_> {
     fn add_to(&self, report: &mut FileReport, page: Option<&PageTarget>) {
         let Explainer { case, judged, .. } = *self;
         if judged.verdict == Conclusion::Valid {
+            // A valid verdict gets a caveat if few operations took effect.
             report.few_effects = few_effects::describe(case, judged);
         }
         (report.witness, report.shown) = judged.witness.clone().unzip();
@@ -95,6 +101,7 @@ impl Explainer<'_> {
             names: ClientNames::of(&self.case.history).without_events(),
             nil,
             roles: self.saved.roles(),
+            // Do not assume that the last reads came after the system had settled.
             ends_at_rest: false,
             scope,
         };
@@ -123,6 +130,7 @@ fn compare_with_run(
     reading: &Reading,
 ) -> FileReport {
     let report = recorded::add_durability(report, &case.history, saved, reading);
+    // The empty text would describe a violation that has no sentence of its own.
     let mut report = recorded::compare_with_run(report, "", reading);
     if report.recorded.is_some() && reading.failed_cas.is_some() {
         report.warn(
@@ -130,7 +138,8 @@ fn compare_with_run(
         );
     }
 
-    // With another specification or level, the verdict is not comparable with the run's.
+    // With another specification or level, the verdict is not comparable with the run's. Nor does
+    // the report need to say why that specification was chosen (`because`).
     if reading.checker().is_some() {
         (report.recorded, report.because) = (None, None);
     }

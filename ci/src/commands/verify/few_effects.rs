@@ -22,7 +22,8 @@ pub fn describe(case: &InputFile, judged: &CheckerReport) -> Option<String> {
 /// it, and the total.
 fn count_under_faults(case: &InputFile) -> Option<(u64, u64)> {
     let history = &case.history;
-    // The merged ranges of event indices during which some fault was active.
+    // The merged ranges of event indices during which some fault was active. `u64::MAX` asks for
+    // the faults up to the end of the history.
     let lasting = faults(history, u64::MAX)
         .into_iter()
         .filter(|it| !it.is_moment);
@@ -47,6 +48,7 @@ fn count_under_faults(case: &InputFile) -> Option<(u64, u64)> {
         }
         (ok, all)
     };
+    // A large file of registers is kept in a compact form, and `history` then has only its faults.
     Some(match &case.streamed {
         Some(Streamed::Registers(packed)) => {
             count(packed.pairs(), &|at| (packed.index(at), packed.kind(at)))

@@ -8,7 +8,8 @@
 //! | have the same clients and values, and each counts from its own start | one by one; asks if only their union is valid |
 //! | have no key in common, or are runs of Jepsen with the same clients | one by one |
 //!
-//! The first 2,000 records of each file decide, or all of a file that is earlier than another.
+//! The first 2,000 records of each file decide. If another file begins after these records, the
+//! file is read to its end, to see whether the two overlap.
 
 use std::path::{Path, PathBuf};
 
@@ -33,7 +34,9 @@ pub struct FileGroup {
     pub histories: Vec<Vec<PathBuf>>,
     /// All files of the group, in the order in which they are read together.
     joined: Vec<PathBuf>,
-    /// The likelihood that these histories are really one.
+    /// The likelihood that these histories are really one. From the lowest: `Apart` (the last row
+    /// of the module's table), `Alike` (the fourth), `InTurn` (the third), `Unclear` (the second)
+    /// and `Together` (the first).
     kinship: Kinship,
 }
 
@@ -188,6 +191,8 @@ impl FileGroup {
     ) {
         let apart = worst_of(reports);
         let is_better = together.verdict < apart;
+        // If the files are invalid both apart and together, the separate violations may be
+        // artefacts, so warn. If the verdicts differ, these reports are replaced below.
         if together.verdict == Conclusion::Invalid && self.kinship >= Kinship::InTurn {
             let invalid = reports.iter_mut().filter(|it| it.verdict == apart);
             invalid.for_each(|it| it.warn(MAY_BE_A_PART));
@@ -202,6 +207,8 @@ impl FileGroup {
             return;
         }
 
+        // `--files apart` checks each file alone. That verdict is known only if no history here has
+        // several files.
         let are_single = self.histories.iter().all(|files| files.len() == 1);
         let readings = [
             ("--files together", Some(together.verdict)),
@@ -216,6 +223,7 @@ impl FileGroup {
             together.readings.push(FlagVerdict { flags, verdict });
         }
 
+        // Omit the examples of how the log's lines were read.
         together.understood.clear();
         together.make_unknown(reason);
         *reports = vec![together];

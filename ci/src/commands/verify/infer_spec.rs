@@ -29,7 +29,8 @@ fn propose(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Err
     unclear.into()
 }
 
-/// Chooses the checker of a history, from its header or else from its operations.
+/// Chooses the checker of a history, from its header or else from its operations. A `Judge` is a
+/// checker together with its specification.
 pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     // Try the name in the header: as a workload of `run`, as a specification, or as an ambiguous
     // name.
@@ -53,20 +54,25 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
     let functions: BTreeSet<String> = history.client_events().map(|it| it.f.clone()).collect();
     let names = joined(&functions, ", ");
     let values = || history.client_events().map(|it| &it.value);
+    // A lock may return a fencing token, which is a number. Locks have no other numeric values.
     let has_tokens = values().any(|it| matches!(it, Value::Int(_)));
     let fits = |checker: &&Checker| match checker {
         _ if functions.is_empty() => false,
         // Only some locks give out tokens, and a semaphore never does.
         Checker::Order(Spec::FencedLock | Spec::Lease) if !has_tokens => false,
         Checker::Order(Spec::Semaphore) if has_tokens => false,
-        // With enough permits, a semaphore explains any lock.
+        // With enough permits, a semaphore explains any lock. So consider it only if `--initial`
+        // gives its number of permits.
         Checker::Order(Spec::Semaphore) if prompt.reading.initial.is_none() => false,
         Checker::Order(spec) => functions.iter().all(|f| spec.allows(f)),
+        // An unordered queue, which must deliver each element exactly once.
         Checker::Drained => functions.iter().all(|f| f == "enqueue" || f == "dequeue"),
         _ => false,
     };
     let are_sums = !values().any(|it| matches!(it, Value::List(_)));
     let counter = Checker::Order(Spec::Counter);
+    // `add` and `read` fit both a set and a counter. The reads of a set return lists, so a file
+    // with final reads and no lists is a counter's.
     if are_sums && fits(&&counter) && !history.final_reads().is_empty() {
         return Ok(Judge::History(counter));
     }
@@ -90,6 +96,7 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
 /// Allows repeated deliveries in a Jepsen queue history, as Jepsen's `total-queue` does. A file
 /// with our own header is not from Jepsen.
 pub fn allow_repeats_for_jepsen(judge: Judge, history: &History, format: Format) -> Judge {
+    // `because` says why the workload was guessed, so it is set only for a file without our header.
     if judge != Judge::History(Checker::Drained) || history.because.is_none() {
         return judge;
     }
@@ -115,6 +122,7 @@ pub fn ask_clients(judge: Judge, history: &History, prompt: &FilePrompt) -> anyh
     if fields.is_empty() {
         refuse!("{}: {why}; call it `client`", prompt.path().display());
     }
+    // Offer only a few fields, to keep the question short.
     let clients = fields.iter().take(4).map(|name| (name, "client"));
     let keys = fields.iter();
     let keys = keys.filter(|name| history.may_be_keys.contains(name));
@@ -143,9 +151,11 @@ fn no_spec_error(
         ));
     };
     let objects = Spec::ALL.iter().flat_map(|spec| spec.functions());
+    // A bank's `transfer` belongs to none of these specifications, but has a checker too.
     let known: Vec<&str> = objects.copied().chain(["transfer"]).collect();
     let guesses = guess_operations(&operations);
     let (mut meant, mut left_out) = (Vec::new(), Vec::new());
+    // Guess only the first few, to keep the suggested command short.
     for f in unknown.iter().take(8) {
         let guess = did_you_mean(f, &known).or(guesses.get(f).copied());
         meant.push(Choice::operation(f, guess.unwrap_or("write")));
@@ -215,6 +225,8 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
             objects::canonicalize(event, object);
         }
     }
+    // Another tool's file, which has no header, may enqueue or dequeue several elements in one
+    // call.
     if history.because.is_some() && object.contains(&"dequeue") {
         split::split_batches(history).map_err(read_error)?;
     }
@@ -222,6 +234,8 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
         rewrite_amounts(history);
     }
     if spec == Some(Spec::RmwRegister) {
+        // This register's `add` returns the new value. In many files, the completion only repeats
+        // the amount, which must not be taken for that value.
         forget_repeated_amounts(history);
     }
     Ok(())
@@ -274,6 +288,7 @@ pub fn unify_numbers(history: &mut History, as_numbers: bool) {
         [|it| it.key.as_mut(), |it| Some(&mut it.value)];
     for part in parts {
         let events = history.events.iter_mut();
+        // A conversion applies to all events, but only the clients' values can cause the warning.
         let events = events.filter(|it| as_numbers || it.process != Process::Nemesis);
         let (mut texts, mut numbers) = (BTreeSet::new(), Vec::new());
         for value in events.filter_map(part) {
@@ -286,7 +301,9 @@ pub fn unify_numbers(history: &mut History, as_numbers: bool) {
                 _ => {}
             });
         }
-        // The steps of a log hold keys and offsets, and its keys are compared as texts anyway.
+        // The operations on a log with offsets, as in Kafka, hold both keys and offsets in their
+        // values. A key "1" next to an offset 1 is no mistake, and keys are compared as texts
+        // anyway.
         let is_log = history.header.workload == Checker::OffsetLog.name();
         if !is_log && let Some(number) = numbers.iter().rfind(|it| texts.contains(*it)) {
             return history.warnings.push(format!(

@@ -59,10 +59,11 @@ impl std::fmt::Display for InitialArg {
     }
 }
 
+/// The topic of the question about initial values. It completes "it depends on …".
 pub const AT_FIRST: &str = "what the keys held at first";
 
 /// Returns a question about the keys' initial values, unless every value that was read had been
-/// written before.
+/// written before. `verify` tries each answer, and asks the user only if the verdicts differ.
 pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     let history = &case.history;
     let mut first = match &case.streamed {
@@ -101,6 +102,7 @@ pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
         let each = first.held.iter();
         let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
+        // Spell out the value of each key only if the flag stays short.
         let named = named.filter(|named| values.len() > 1 && named.len() <= 4);
         ways.extend(named.map(|named| Some(Value::Map(named))));
         ways.push(None);
@@ -131,7 +133,8 @@ fn write_op(checker: Checker) -> Option<&'static str> {
         _ => return None,
     };
     let mut writes = ["write", "put", "add", "txn"].into_iter();
-    // A versioned register counts its writes, and would count the added one.
+    // `has_unknown_values` is true for registers and counters, whose keys each hold one value. A
+    // versioned register counts its writes, and would count the added one.
     let holds_one = spec.has_unknown_values() && spec != Spec::VersionedRegister;
     writes.find(|f| holds_one && spec.functions().contains(f))
 }
@@ -255,11 +258,13 @@ impl InitialScan {
         match (&*event.f, event.kind, &event.value) {
             (_, Kind::Fail | Kind::Info, _) => {}
             ("read" | "get", Kind::Ok, Value::Null) => {
+                // The key was found empty, so it had no initial value.
                 self.held.remove(key);
                 self.is_over.insert(key.clone());
                 self.found_nil = true;
             }
             ("delete", Kind::Ok, answer) => {
+                // A delete responds with 1 if the key existed.
                 if *answer == Value::Int(1) && !self.was_written(key) {
                     self.deleted.insert(key.clone());
                 }
@@ -363,6 +368,7 @@ impl InitialScan {
 /// Replaces nil in a counter's reads with the counter's initial value, if nil means "initial" in
 /// this file.
 pub fn fill_nil_counts(history: &mut History) {
+    // `because` is set only for a file without our header, which comes from another tool.
     if history.header.nil != Nil::Initial || history.because.is_none() {
         return;
     }

@@ -124,6 +124,8 @@ impl JepsenTest {
             "g-counter" | "pn-counter" => CrdtKind::Counter,
             _ => return None,
         };
+        // `because` says why the workload was guessed, so it is set only for a file without our
+        // header.
         let is_foreign = history.because.is_some();
         let fits = |f: &str| matches!(f, "add" | "read");
         if !is_foreign || !history.client_events().all(|event| fits(&event.f)) {
@@ -134,8 +136,8 @@ impl JepsenTest {
         Some(Checker::Converging(kind))
     }
 
-    /// Returns whether values must be read literally, because Maelstrom's nodes must return them as
-    /// they got them.
+    /// Returns whether responses must be compared as they are, and never decoded. That applies to
+    /// Maelstrom's key-value workload, whose nodes must return values exactly as they got them.
     pub fn is_literal(&self) -> bool {
         self.name.as_deref() == Some("lin-kv")
     }

@@ -14,6 +14,9 @@ use tribunal_terminal::exit::{Conclusion, is_usage, usage};
 use tribunal_terminal::output::{self, CliOutput};
 
 /// The text before and after the verdict. `again` is the command that shows more.
+///
+/// `rows` is the table of files with their counterexamples, and `pages` has the lines that name the
+/// HTML reports.
 pub struct ReportText {
     pub rows: String,
     /// The words next to a valid verdict.

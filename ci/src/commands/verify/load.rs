@@ -38,7 +38,8 @@ pub struct InputFile {
     pub judge: Judge,
     /// The user's own model and checker.
     pub programs: Option<&'static OwnPrograms>,
-    /// Set if `history` has only some of the broken keys of a long log.
+    /// Set if `history` has only some keys of a long log: the *broken* ones, whose operations have
+    /// no valid order.
     pub part: Option<Part>,
 }
 
@@ -52,7 +53,8 @@ pub struct Part {
     pub is_initial_known: bool,
 }
 
-/// One reading of a history while it is being loaded. It also phrases the questions about the file.
+/// The inputs for loading a history: its files, and one reading of them. It also phrases the
+/// questions with which the user is prompted.
 pub struct FilePrompt<'a> {
     pub subject: &'a Subject,
     pub reading: &'a Reading,
@@ -168,7 +170,9 @@ impl<'a> FilePrompt<'a> {
         }
     }
 
-    /// Orders the calls with equal times by `ties`, instead of by the first guess.
+    /// Orders the calls with equal times by `ties`, instead of by the first guess. With
+    /// `Ties::Proved`, `favoured_client` keeps the order of its own calls even where other clients
+    /// have calls at the same time.
     pub fn with_ties(mut self, ties: Ties, favoured_client: Option<String>) -> Self {
         self.options.meanings.ties = Some(ties);
         self.options.meanings.favoured_client = favoured_client;
@@ -211,12 +215,14 @@ impl<'a> FilePrompt<'a> {
 pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
     let reading = prompt.reading;
     let programs = own::programs(prompt.subject.file(), reading)?;
+    // `judge_alone` is true if the user's model or checker needs no built-in checker next to it.
     let mut case = match programs.filter(|it| own::judge_alone(it, reading)) {
         Some(programs) => {
             own::define_operations(programs, &mut prompt.options.meanings);
             load_own_history(&prompt, programs)?
         }
-        // Try the streaming readers before building a whole history.
+        // Try the streaming readers before building a whole history. The reader of registers is not
+        // used together with a user's programs.
         None if let Some(case) = transactions::read(&prompt)? => case,
         None if programs.is_none()
             && let Some(case) = registers::read(&prompt)? =>
@@ -228,6 +234,7 @@ pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
 
     case.programs = programs;
     transactions::adapt_level(&mut case, reading)?;
+    // With `--own-writes-unseen`, a transaction's reads do not see its own writes.
     if reading.own_writes_unseen {
         transactions::put_reads_first(&mut case);
     }
@@ -239,6 +246,7 @@ fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Resu
     let mut history = prompt.read()?;
     infer_spec::order_events(&mut history, prompt)?;
     if prompt.reading.as_numbers {
+        // `true` converts numeric texts to numbers, instead of only warning about them.
         infer_spec::unify_numbers(&mut history, true);
     }
 
@@ -256,6 +264,8 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     infer_spec::ask_about_size(&history, prompt)?;
 
     let judge = judge_for(&mut history, prompt)?;
+    // Jepsen's checker of queues allows an element to be delivered twice, so do the same for its
+    // files.
     let judge = infer_spec::allow_repeats_for_jepsen(judge, &history, subject.format());
     infer_spec::adapt_operations(judge, &mut history)?;
     infer_spec::ask_clients(judge, &history, prompt)?;
@@ -276,6 +286,8 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
         );
     }
     if matches!(judge, Judge::History(Checker::Bank { .. })) {
+        // A transfer may name an account that no read shows. Such money leaves the bank or enters
+        // it.
         outside_accounts::add_to_reads(&mut history);
     }
     Ok(InputFile::new(subject, history, judge))
@@ -306,6 +318,7 @@ fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<J
     }
     own::require_programs(history, prompt)?;
     let test = JepsenTest::of_history(prompt.path());
+    // Maelstrom's sets and counters promise only that their replicas agree in the end.
     if let Some(checker) = test.converging_checker(history) {
         return Ok(Judge::History(checker));
     }
@@ -316,5 +329,6 @@ fn default_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<J
     {
         return Ok(Judge::History(Checker::Level(level)));
     }
+    // A run may have asked for another level or consistency model than its workload's usual one.
     Ok(judge_of(prompt.path(), judge))
 }

@@ -26,7 +26,8 @@ impl EarlyNotice {
         }
     }
 
-    /// Returns a notice that is never given, for a reading whose verdict is not the final one.
+    /// Returns a notice that is never given, for a further interpretation of the file whose verdict
+    /// is not the final one.
     pub fn none() -> Self {
         EarlyNotice {
             is_due: Cell::new(false),
@@ -35,6 +36,8 @@ impl EarlyNotice {
 
     /// Gives the notice, unless the file can also be read in another way.
     pub fn give_if_certain(&self, case: &InputFile, checker: Checker, reading: &Reading) {
+        // The file must leave no question open that matters for an invalid verdict; `false` stands
+        // for that verdict.
         if self.is_due.get()
             && !ties::is_guessed(case)
             && questions::open_questions(case, checker, false, reading).is_empty()
@@ -45,9 +48,12 @@ impl EarlyNotice {
 
     pub fn give(&self, case: &InputFile) {
         let file = case.subject.file();
+        // Faults that the system does not claim to survive may turn the violation into an unknown
+        // verdict.
         if !self.is_due.take() || recorded::is_beyond_contract(file) {
             return;
         }
+        // If the memory runs out from here on, the verdict is still invalid.
         oom::keep_violation();
 
         let operations = match &case.streamed {

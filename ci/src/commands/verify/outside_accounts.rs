@@ -27,6 +27,8 @@ pub fn add_to_reads(history: &mut History) {
     // Keep the sources and targets of transfers that no read shows.
     let mut ends = transfers;
     ends.retain(|(part, it)| matches!(&***part, "from" | "to") && !shown.contains(&it.to_text()));
+    // `because` is set only for a file without our header. The histories of our own runs are left
+    // as they are.
     if history.because.is_none() || shown.is_empty() || ends.is_empty() {
         return;
     }

@@ -25,6 +25,7 @@ const MODEL: &str = "model";
 
 /// Returns the programs that the flags choose for this file, and starts the model.
 pub fn programs(file: &Path, reading: &Reading) -> anyhow::Result<Option<&'static OwnPrograms>> {
+    // A run keeps a copy of its workload's programs in its folder. The module `kept` reads them.
     let programs = if reading.trust {
         kept::read(run_folder(file))?
     } else {
@@ -138,6 +139,8 @@ fn to_command(words: Vec<String>) -> anyhow::Result<Command<WorkloadWord>> {
 /// Returns whether the programs check the history by themselves, without a built-in checker.
 pub fn judge_alone(programs: &OwnPrograms, reading: &Reading) -> bool {
     let has_built_in = reading.checker().is_some();
+    // With `--trust`, the programs are those of a run, which used them next to its workload's
+    // built-in checker.
     programs.has_own_operations() || !reading.trust && !has_built_in
 }
 
@@ -168,7 +171,8 @@ pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Resul
     refuse!("{text}\n  {again} --model model.py   runs yours; --check takes a checker")
 }
 
-/// Fails if the model has made a mistake. The next file then gets another chance.
+/// Fails if the model has made a mistake. This also clears the mistake, so that the model is called
+/// again for the next file.
 pub fn check_model(case: &InputFile, reading: &Reading) -> anyhow::Result<()> {
     let model = case.programs.and_then(OwnPrograms::model);
     let Some(why) = model.and_then(|model| model.take_failure()) else {
@@ -202,6 +206,7 @@ pub fn count_operations(
         report.verdict = Conclusion::Unknown;
         report.reason = Some(NO_SUCCESS.to_owned());
     }
+    // The empty text would describe a violation, and this report has none.
     Ok(recorded::compare_with_run(report, "", reading))
 }
 
@@ -219,6 +224,8 @@ pub fn judge_executions(
 
     let how = failed.error.as_deref().unwrap_or("failed");
     let name = format!("`{}`", failed.f);
+    // Prefer the run's own sentence about this test. If it has none, `full_sentence` returns just
+    // the name.
     let says = match recorded::full_sentence(case.subject.file(), name.clone()) {
         only_name if only_name == name => format!("{name} {how}."),
         sentence => sentence,
@@ -268,6 +275,8 @@ pub fn doubt_lost_fields(case: &InputFile, reading: &Reading, report: &mut FileR
     }
 
     let is_valid = report.verdict == Conclusion::Valid;
+    // The reader of the file leaves an open-ended question about a field that it could not
+    // interpret. `if_valid` says for which verdict that matters.
     for question in case.history.asked() {
         if question.is_open_ended
             && question.if_valid == Some(is_valid)
@@ -302,6 +311,7 @@ pub fn add_check(case: &InputFile, check: Option<Check>, report: &mut FileReport
         (report.reason, report.kind) = (check.reason, check.kind);
         (report.says, report.shown) = (check.says, check.shown);
         report.witness = check.witness;
+        // The suggested next command was meant for the built-in checker's result.
         report.again = None;
     }
 

@@ -15,7 +15,8 @@ use tribunal_terminal::output::{Detail, can_write};
 use super::load::InputFile;
 use super::reading::Reading;
 
-/// The number of characters that fit below the drawing in a window of 1,200 pixels.
+/// The width of the text about the anomalies, in characters. This many fit below the page's drawing
+/// of the history in a window of 1,200 pixels.
 const STORY_WIDTH: usize = 94;
 
 pub struct PageTarget {
@@ -80,6 +81,7 @@ fn file_names(inputs: &[PathBuf]) -> Vec<String> {
     inputs.iter().map(named).filter_map(free).collect()
 }
 
+/// Writes the page of an invalid history. `reading` holds the options with which it was checked.
 pub fn write(
     case: &InputFile,
     judged: &CheckerReport,
@@ -94,6 +96,8 @@ pub fn write(
     let info = page_info(case, reading);
     let page = HistoryPage::of_headline(excerpt, proof, diagnosis, reading.nil, info);
     let mut page = page.map_err(read_error)?;
+    // Add the examples of anomalies if they convince by themselves, if the history is about a
+    // single object (`page.text` is then set), or if there are several.
     if diagnosis.anomalies.are_complete
         || page.text.is_some()
         || diagnosis.anomalies.examples.len() > 1
@@ -115,7 +119,7 @@ fn page_info(case: &InputFile, reading: &Reading) -> PageInfo {
         && let Ok(plan) = tribunal_campaign::read_plan(file, "verify")
     {
         let mut about = history_page::page_info(&plan, file);
-        // Suggest the command with the user's flags.
+        // The second suggestion is "check it again". Give it the user's flags.
         about.next[1].command = again;
         return about;
     }

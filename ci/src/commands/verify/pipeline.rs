@@ -55,10 +55,12 @@ fn judge(
     reading: &Reading,
     page: Option<&PageTarget>,
 ) -> anyhow::Result<FileReport> {
+    // The notice announces a certain violation at once, since its explanation may take long.
     let notice = EarlyNotice::new();
     let mut candidates = Candidates::explore(subject, reading, loaded, &notice)?;
     let resolution = resolve(&mut candidates.all)?;
-    // `unclear` is set if the file could not be checked at all without an answer.
+    // Candidate 0 is the user's own reading. `unclear` is set if that could not be checked at all
+    // without an answer. `Skipped` only fills the place of the finding that is moved out.
     let unclear = match std::mem::replace(&mut candidates.all[0].finding, Finding::Skipped) {
         Finding::Asks(unclear) => Some(unclear),
         _ => None,
@@ -71,12 +73,17 @@ fn judge(
             Some(unclear) => ask(unclear, &resolution, &command)?,
             None => describe_dependence(&resolution, &command),
         };
+        // Some reading has been checked: otherwise the user's own raised a question, and `ask` has
+        // failed.
         let (_, mut checked) = candidates.first.take().expect("some way has a verdict");
         checked.make_unknown(reason);
         checked.report.readings = resolution.readings();
+        // `because` says why a specification was chosen. None was, if the file needs an answer
+        // first.
         checked.report.because.take_if(|_| unclear.is_some());
         let mut report = explain(checked, reading, page)?;
-        // These lines would show one answer as if it had been chosen.
+        // `understood` shows how sample lines were read. That would present one answer as if it had
+        // been chosen.
         report.understood.retain(|_| unclear.is_none());
         return Ok(report);
     };
@@ -97,7 +104,7 @@ fn judge(
 }
 
 /// Returns the reason for an unknown verdict when a file can be read in several ways. Fails if the
-/// answers are only proposals, or if none could be checked.
+/// listed answers are only guesses among many possible ones, or if none could be checked.
 fn ask(unclear: &Unclear, resolution: &Resolution, command: &str) -> anyhow::Result<String> {
     let question = &unclear.question;
     let more = match resolution.has_further_answers(question) {

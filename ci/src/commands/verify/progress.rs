@@ -36,6 +36,7 @@ fn show_progress(files: &[PathBuf], current: &AtomicUsize, is_over: &Receiver<()
     if !lasts(PROGRESS_DELAY) {
         return;
     }
+    // The message for the first Ctrl-C.
     let said = "printing the results so far";
     let Ok((interrupted, _runtime)) = Interrupt::listen_blocking(said) else {
         return;

@@ -22,7 +22,8 @@ const FINAL_PAUSE: Duration = Duration::from_secs(5);
 /// the order of equal times.
 pub fn of_checked(checked: &Checked, reading: &Reading) -> Vec<Question> {
     let mut questions = Vec::from_iter(checked.question.clone());
-    // No flag says that times are rounded, so that answer is missing.
+    // One question lists only one answer: whether times are exact or rounded, for which no flag
+    // says "rounded". A single answer cannot settle a question, so mark it as open-ended.
     for question in &mut questions {
         question.is_open_ended |= question.answers.len() < 2;
     }
@@ -46,16 +47,20 @@ pub fn open_questions(
     use Spec::{CasRegister, Counter, Kv, Log, Register, Set};
     let (history, mut questions) = (&case.history, Vec::new());
     let is_one_of = |specs: &[Spec]| specs.iter().any(|it| checker == Checker::Order(*it));
-    // This comes first, because a converging object takes no answers about initial values.
+    // A *converging* set or counter must be right only in its final reads. This question comes
+    // first, because each question is combined with the answers to the earlier ones, and a
+    // converging object takes no answers about initial values.
     let may_converge = reading.spec.is_none() && is_one_of(&[Counter, Set]);
     if !is_valid && may_converge && has_final_reads(history) {
         let topic = "whether every read must be up to date, or only the final ones";
         let answers = ["", "converging-"].map(|it| Choice::Spec(format!("{it}{}", checker.name())));
         questions.push(Question::new(topic, answers));
     }
-    // A header defines what values mean, and so do some formats.
+    // A header defines what values mean, and so do some formats. `because` is set only for a file
+    // without a header.
     let say_it = [Format::PorcupineKv, Format::Plume, Format::Dbcop];
     let is_foreign = history.because.is_some() && !say_it.contains(&case.subject.format());
+    // `from` is set if the user named the format.
     if !is_valid && is_foreign && reading.from.is_none() {
         let is_register = is_one_of(&[Register, CasRegister, Kv, Counter]);
         if reading.nil.is_none() && is_register && has_unclear_nil(case) {
@@ -77,11 +82,14 @@ pub fn open_questions(
         let answers = meanings.map(|meaning| Choice::field(name, meaning));
         questions.push(Question::new(topic, answers));
     };
+    // `request` names the field with the ids of requests, if retries were counted once because of
+    // it.
     if let Some(name) = &history.request {
         let topic = "whether a request and its retries take effect once, since the store knows their id \
                      again (request_id), or each of them (none)";
         ask_meaning(name, topic, ["request_id", "none"]);
     }
+    // `numbers` names the field with the numbers that appends returned, if they were not checked.
     if let Some(name) = history.numbers.as_ref().filter(|_| is_one_of(&[Log])) {
         let topic = "whether the numbers that appends returned are offsets, or say nothing (none)";
         ask_meaning(name, topic, ["none", "offset"]);
@@ -109,6 +117,8 @@ fn has_final_reads(history: &History) -> bool {
 /// Returns whether a read returned nil, and the file does not say what that means.
 fn has_unclear_nil(case: &InputFile) -> bool {
     let history = &case.history;
+    // `says_nothing` is true if the file has an explicit way to say that a read found nothing, such
+    // as `404`.
     if history.header.nil != Nil::Initial || history.says_nothing {
         return false;
     }

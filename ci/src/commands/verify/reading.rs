@@ -42,7 +42,8 @@ pub struct Reading {
     pub failed_cas: Option<FailedCas>,
     pub initial: Option<InitialArg>,
     pub order: Option<RealOrder>,
-    /// The meanings of fields, operations, outcomes and repeated lines.
+    /// The meanings of the file's words: its fields, operations, outcomes and repeated lines. The
+    /// user's flags and the answers to questions have the same form, so both are an `Answer`.
     pub words: Answer,
     pub as_written: bool,
     pub own_writes_unseen: bool,
@@ -99,6 +100,7 @@ impl Reading {
         let is_txn = is_level || spec == Some(Spec::MultiRegister);
         let has_keys =
             is_level || spec.is_some() || matches!(checker, Some(Checker::Weaker { .. }));
+        // k-atomicity allows stale reads, up to a limit.
         let is_stale = checker.is_some_and(|it| it.name() == Property::KAtomicity.name());
         let may_be_unknown = spec.is_none_or(Spec::has_unknown_values);
         let is_unknown = self.nil == Some(Nil::Unknown);
@@ -141,6 +143,7 @@ impl Reading {
         if let (Some(initial), Some(checker)) = (&self.initial, checker) {
             initial_values::apply(history, initial, checker)?;
         }
+        // A counter that nobody has changed may be read as nil. Treat that as its initial value.
         if spec == Some(Spec::Counter) && !is_unknown {
             initial_values::fill_nil_counts(history);
         }
@@ -184,6 +187,8 @@ impl Reading {
         self.words.choices.iter().for_each(|it| meanings.choose(it));
         meanings.ties = Some(Ties::Guessed);
         meanings.order = self.order;
+        // Values are literal if they are never decoded. Maelstrom's key-value nodes must return
+        // them exactly as they got them.
         meanings.is_literal = self.as_written || JepsenTest::of_history(path).is_literal();
         // The user's checker may compute with values, even if a built-in checker runs too.
         if self.check.is_some() {
@@ -195,6 +200,7 @@ impl Reading {
     /// Returns the command that retries with more of the resource that ran out, or of both if that
     /// is unknown.
     pub fn with_higher_limits(&self, files: &[PathBuf], ran_out: Option<Resource>) -> String {
+        // The defaults then become an hour and 16 GiB.
         let time = match ran_out {
             Some(Resource::Memory) => self.timeout,
             _ => Some(Time(self.time().saturating_mul(12))),

@@ -1,5 +1,6 @@
-//! Compares the verdict of `verify` with the one that a run recorded. They can differ, because a
-//! check of the history covers less than the run did.
+//! Compares the verdict of `verify` with the one that a run recorded. They can differ, because
+//! `verify` sees only the history, and the run had further checkers. A *check* here is the result
+//! of one checker.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -46,8 +47,8 @@ pub struct RecordedCheck {
     pub verdict: Conclusion,
 }
 
-/// Returns the sentence in the run's verdict that begins with `says`, which also names the leader.
-/// Returns `says` if there is none.
+/// Returns the sentence in the run's verdict that begins with `says`. The run's sentence may be
+/// longer, because it also names the leader. Returns `says` if there is none.
 pub fn full_sentence(folder: &Path, says: String) -> String {
     let report = SavedReport::of_run(folder).unwrap_or_default();
     let mut sentences = report.checks.into_iter().filter_map(|check| check.says);
@@ -60,7 +61,8 @@ pub fn is_beyond_contract(folder: &Path) -> bool {
     serde_json::from_str::<RecordedRun>(&text).is_ok_and(|run| !run.beyond_contract.is_empty())
 }
 
-/// Repeats the durability check, if the run had one and the report is about the run's own model.
+/// Checks again that the final reads have all acknowledged writes, if the run did so. Does nothing
+/// if `--spec` has replaced the run's own model.
 pub fn add_durability(
     report: FileReport,
     history: &History,
@@ -103,6 +105,8 @@ pub fn compare_with_run(mut report: FileReport, about: &str, reading: &Reading) 
     run.excuse(&mut report.verdict, &mut report.reason, seen);
     // A history that lacks some of the run's operations cannot be called valid.
     let (counted, found) = (run.operations.values().sum::<usize>(), report.operations);
+    // `--initial` may put a write for each key before the history, which changes the number of
+    // operations.
     let adds_writes = reading
         .initial
         .as_ref()

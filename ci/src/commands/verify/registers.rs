@@ -1,4 +1,9 @@
-//! Reads files of operations on registers as a stream, without building a whole history.
+//! Reads files of operations on registers as a stream, without building a whole history, for
+//! `verify`.
+//!
+//! The events are *packed*: kept in a compact form. The *outline* is the rest of the history: its
+//! header and its faults. A *reading* is one way to interpret the file, and a *case* is the loaded
+//! file with its checker.
 
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
@@ -14,12 +19,16 @@ use super::reading::Reading;
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let asked = prompt.reading.checker();
     let is_other_object = asked.is_some_and(|it| register_spec(it).is_none());
+    // Some flags, such as `--order`, change the events after they are read. That needs the whole
+    // history.
     if prompt.reading.changes_events() || is_other_object {
         return Ok(None);
     }
 
     let is_wanted = |header: &Header| {
         let checker = asked.or_else(|| usual_checker(&header.workload));
+        // The file must give the real-time order of all events, not just the order within each
+        // client.
         header.order == Order::Time && checker.and_then(register_spec).is_some()
     };
     let packed = prompt.subject.log.pack(&prompt.options, &is_wanted);
@@ -44,7 +53,8 @@ pub fn reinterpret(case: &InputFile, first: &Reading, reading: &Reading) -> Opti
     let Some(Streamed::Registers(packed)) = &case.streamed else {
         return None;
     };
-    // Calls with equal times may have been reordered since the first reading.
+    // Every reading begins with the guessed order for calls with equal times. If `case` has since
+    // been loaded in another order, its events do not fit.
     let has_ties = case.history.open_order.tied_clients > 0;
     let is_same = reading.spec == first.spec && reading.words == first.words;
     if reading.changes_events() || !is_same || has_ties && !case.history.open_order.is_guessed {

@@ -16,7 +16,7 @@ use super::report::FlagVerdict;
 /// The maximum number of commands that are shown.
 const LINES_MAX: usize = 6;
 
-/// The combined result of a candidate and all that follow from it.
+/// The combined result of a candidate, and of all candidates that answer its questions or theirs.
 #[derive(Default)]
 pub struct Resolution {
     pub ways: Vec<Way>,
@@ -31,14 +31,16 @@ pub struct Resolution {
 pub struct Way {
     answer: Answer,
     pub verdict: Option<Conclusion>,
-    /// The reason why this way has no verdict, or an unknown one.
+    /// The reason why this way has no verdict, or an unknown one. That is usually a limit on time
+    /// or on readings.
     pub limit: Option<String>,
 }
 
 /// A verdict on which all ways agree, and the candidate to report for it.
 #[derive(Clone)]
 pub struct Settled {
-    /// The position of the candidate that explains the most.
+    /// The position of the candidate that *explains* the most: its violation comes latest in the
+    /// history.
     pub best: usize,
     /// The answers without which the file cannot be read.
     pub answer: Answer,
@@ -121,6 +123,7 @@ fn settle(question: &Question, answers: &[Answered<'_>]) -> Resolution {
     }
     Resolution {
         ways: answers.iter().flat_map(Answered::ways).collect(),
+        // The caller shows this question itself, so no topic is needed.
         topics: Vec::new(),
         settled: find_agreement(question, answers),
     }
@@ -128,7 +131,8 @@ fn settle(question: &Question, answers: &[Answered<'_>]) -> Resolution {
 
 /// Returns the answer that explains the most, if all answers have the same verdict.
 fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settled> {
-    // A question's only answer, or a mere proposal, would be a guess.
+    // If only one answer is listed, or others than the listed ones are possible, agreement among
+    // them proves nothing.
     if question.is_open_ended || question.answers.len() < 2 {
         return None;
     }
@@ -160,6 +164,8 @@ fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) 
         remark: None,
     };
 
+    // An answer to a question raises all later questions again. So go from the last question to the
+    // first: `result` then covers the same later questions as the answer that it is compared with.
     for (question, answers) in summary.questions.iter().zip(answers).rev() {
         if question.is_open_ended || answers.iter().any(|it| result.differs_from(&it.resolution)) {
             // The verdict depends on this question. The ways so far assumed its usual answer, so
@@ -186,7 +192,8 @@ impl Settled {
         let sure = answers.iter().filter(|it| !it.answer.casts_doubt());
 
         // Nor is it better because it drops equal lines that a coarse clock explains, which leaves
-        // gaps all over the log.
+        // gaps all over the log. The reader marks such lines as harmless by limiting its question
+        // about them to invalid verdicts, with `Some(false)`.
         let are_repeats_common = question.if_valid == Some(false);
         let drops_repeats =
             |it: &Answered<'_>| it.answer.choices.contains(&Choice::DropsRepeats(true));
@@ -201,6 +208,8 @@ impl Settled {
                     best.answer
                 ));
             }
+            // `AT_FIRST` is the question about the keys' initial values. Its last answer is usually
+            // `--initial unknown`, which excuses the most.
             _ if question.topic == AT_FIRST && self.remark.is_none() => {
                 self.remark = question.answers.last().map(|flag| {
                     format!("it is invalid whatever the keys held at first; {flag} shows what else is wrong")
@@ -242,6 +251,8 @@ impl Resolution {
     /// Returns whether the result of another answer differs from what is known so far.
     fn differs_from(&self, other: &Resolution) -> bool {
         let verdicts = |it: &Resolution| Vec::from_iter(it.ways.iter().map(|way| way.verdict));
+        // Without topics, the result so far is a single verdict. With topics, it has one for each
+        // way, and the other answer must match them all.
         match (&other.settled, self.topics.is_empty()) {
             (Some(settled), true) => Some(settled.verdict) != self.ways[0].verdict,
             (None, true) => true,
@@ -268,6 +279,7 @@ impl Resolution {
     pub fn command_lines(&self, command: &str) -> String {
         let has_many = self.ways.len() > LINES_MAX;
         let mut ways = Vec::from_iter(&self.ways);
+        // If not all ways fit, prefer those that do not make outcomes unknown.
         ways.sort_by_key(|it| has_many && it.answer.casts_doubt());
 
         let mut shown: Vec<&Way> = Vec::new();

@@ -22,10 +22,12 @@ pub fn report(files: &[FileReport], has_pages: bool, detail: Detail) -> ReportTe
         rows: rows(files, detail),
         caveat: caveat(files),
         pages: String::from_iter(has_pages.then(|| pages(files))),
+        // `again` is the command to type next. Prefer the one that shows a violation.
         again: invalid.chain(files).find_map(|file| file.again.clone()),
     }
 }
 
+/// Returns the caveat for a valid verdict, if few of the operations in some file succeeded.
 fn caveat(files: &[FileReport]) -> Option<String> {
     let count = files.iter().filter(|it| it.few_effects.is_some()).count();
     match files {
@@ -114,6 +116,8 @@ fn rows(files: &[FileReport], detail: Detail) -> String {
             let _ = writeln!(text, "\n{name} was read like this:\n  {lines}");
         }
         let mut note = |note: String| text += &format!("\n{name}: {note}\n");
+        // `readings` lists the verdicts of several interpretations, if they differ. The reason then
+        // already names the flags to choose from.
         if !file.joined_files.is_empty() && file.readings.is_empty() {
             note("checked as one history; `--files apart` checks each file alone".to_owned());
         }

@@ -1,9 +1,13 @@
 //! Checks histories in which equal times (*ties*) leave the order of some calls open.
 //!
-//! Such a file is first read in a *guessed* order, which is stricter than the order that its times
-//! *prove*, so that each session stays whole. The linearizability checker undoes that guess by
-//! itself. For any other checker, only *valid* counts in the guessed order, and only *invalid* in
-//! the proved order. If the two disagree, every possible order is tried, as long as there are few.
+//! A *session* is the sequence of one client's calls. Such a file is first read in a *guessed*
+//! order, which keeps the calls of every session in sequence. That also orders some calls of
+//! different clients, so it is stricter than the order that the times *prove*. In the proved order,
+//! a session may fall into several parts.
+//!
+//! The linearizability checker needs no second reading: it searches the proved order by itself. For
+//! any other checker, only *valid* counts in the guessed order, and only *invalid* in the proved
+//! order. If the two disagree, every possible order is tried, as long as there are few.
 //!
 //! So a log with equal times is read at least twice, unless it is valid in the first order that is tried.
 
@@ -40,6 +44,8 @@ const KEYS_UNDECIDED: &str = "each key fits, but the search for one order of all
 
 /// Returns whether a violation may depend on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
+    // `open_order` describes what the file leaves open. `about_sessions` is a question that must be
+    // answered before a violation counts, such as whether threads share a client's name.
     let open = &case.history.open_order;
     open.is_guessed && (needs_times(case.judge) || open.about_sessions.is_some())
 }
@@ -57,7 +63,8 @@ fn needs_times(judge: Judge) -> bool {
     }
 }
 
-/// Checks a history by the order that it proves.
+/// Checks a history by the order that it proves. `reading` holds the options, and `notice`
+/// announces a certain violation at once.
 pub fn check_proved(
     case: InputFile,
     reading: &Reading,
@@ -98,7 +105,8 @@ enum AllOrders {
 
 impl FurtherReadings<'_> {
     /// Looks for a clearer counterexample in the proved order. The violation is already certain,
-    /// provided that each client is one session.
+    /// unless several threads share a client's name. `blamed_process` is the client whose own order
+    /// of calls probably shows the violation.
     fn explain_violation(
         &mut self,
         mut guessed: Checked,
@@ -122,6 +130,8 @@ impl FurtherReadings<'_> {
             return Ok(proved);
         }
 
+        // Only the order within sessions shows the violation, so `verify` must ask whether they are
+        // real.
         guessed.question = proved.case.history.open_order.about_sessions;
         Ok(guessed)
     }
@@ -168,6 +178,8 @@ impl FurtherReadings<'_> {
             Some(true) => ask_about_lines(&mut valid),
             Some(false) => {
                 let proved = self.load_with(&valid, Ties::Proved)?;
+                // The keys have no common order, so every guess fails. Take the first for a
+                // counterexample.
                 let mut refuted = self.check_with(&valid, Ties::Candidate(0))?;
                 refuted.report.warn(ASSUMES_ORDER);
                 refuted.question = proved.history.open_order.about_sessions;
@@ -184,6 +196,8 @@ impl FurtherReadings<'_> {
 
     fn try_all_orders(&mut self, proved: &Checked) -> anyhow::Result<AllOrders> {
         let open = &proved.case.history.open_order;
+        // If no session has more order than the times prove, the valid proved order is already the
+        // whole answer.
         if open.tied_clients == 0 {
             return Ok(AllOrders::OneFits);
         }
@@ -247,6 +261,8 @@ impl FurtherReadings<'_> {
 fn ask_about_lines(valid: &mut Checked) {
     valid.question = valid.case.history.open_order.about_lines.clone();
     if let Some(question) = &mut valid.question {
+        // The first answer must be the one that the verdict assumed: that equal times allow any
+        // order.
         question.answers.reverse();
     }
 }

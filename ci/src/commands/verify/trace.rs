@@ -23,8 +23,12 @@ use super::show::command;
 struct TraceReport {
     file: PathBuf,
     system: String,
+    /// The number of steps of the state machines. JSON has the same name as for a history's
+    /// operations.
     operations: usize,
+    /// The number of times that a node started.
     starts: usize,
+    /// The number of steps for which a hash of the whole state was compared.
     states: usize,
     outputs: usize,
     persists: usize,
@@ -40,6 +44,7 @@ struct TraceReport {
 
 pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion> {
     let begun = Instant::now();
+    // The runs that could not be checked. They are set aside, and the others are still checked.
     let mut set_aside = FileErrors::default();
     let mut rows = Vec::new();
     for run in runs {
@@ -69,8 +74,8 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         );
     }
 
-    // Earlier releases ran some protocols without instances, so use the plain server if it recorded
-    // the traces.
+    // Some protocols run with a separate instance for each key. Earlier releases ran them with the
+    // plain server, which has a single instance. So use that server if it recorded the traces.
     let paths = traces::paths(plan.system.nodes, run);
     let plain = plan.system.info.own_protocol().map(|(own, _)| own.server);
     let has_recorded = |server: &&BuiltIn| paths.values().any(|path| server.has_recorded(path));

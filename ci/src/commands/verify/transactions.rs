@@ -20,11 +20,14 @@ use super::reading::Reading;
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 
 /// Reads a file that contains only transactions. It can have millions, so no history is built.
-/// Returns `None` if the check needs a history, or if flags say how to read the file.
+/// `prompt` has the file and the options for reading it. Returns `None` if the check needs a
+/// history, or if flags say how to read the file.
 pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     let (reading, Some(path)) = (prompt.reading, prompt.subject.log.only_file()) else {
         return Ok(None);
     };
+    // This reader always guesses the order of calls with equal times, so a request for another
+    // order rules it out like a flag.
     let has_flags = reading.changes_events()
         || !reading.words.choices.is_empty()
         || reading.as_written
@@ -41,6 +44,8 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     };
     let mut history = History::new(read.header.clone(), Vec::new());
     history.open_order.is_guessed = read.transactions.is_order_guessed;
+    // Only Tribunal's own format names its workload. For any other, say why it is checked as
+    // transactions.
     if read.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
@@ -73,6 +78,7 @@ pub fn adapt_level(case: &mut InputFile, reading: &Reading) -> anyhow::Result<()
     let (level, order) = match case.judge {
         _ if case.history.header.order == Order::Time => return Ok(()),
         Judge::History(Checker::Level(it)) => (it, reading.level.map(|_| it.keeps_to)),
+        // Any other checker needs times. This leads to the refusal below, which suggests a level.
         _ => (Level::Serializable, Some(ExtraOrder::Time)),
     };
     let kept = session_level(level);
@@ -105,7 +111,8 @@ fn session_level(mut level: Level) -> Level {
 
 /// Weakens the reported levels to the order that the history could really check.
 pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
-    // Sessions that equal times have split were not checked whole.
+    // If a client's calls have equal times, the file does not prove their order, and the client is
+    // split into several sessions. The order within its whole session was then not checked.
     if history.open_order.tied_clients > 0 && !history.open_order.is_guessed {
         for level in &mut levels.hold {
             level.keeps_to = ExtraOrder::Nothing;

@@ -1,5 +1,6 @@
 //! Shows how a log in a user's own layout was read, with the first line of each operation and
-//! outcome as an example.
+//! outcome as an example. A layout is the user's *own* if no tool documents its fields, so that
+//! Tribunal had to infer their meanings.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -13,8 +14,9 @@ use super::load::InputFile;
 /// The maximum number of examples: enough for four operations with three outcomes each.
 const LINES_MAX: usize = 12;
 
-/// A class of calls that are read alike, and need only one example. A response of nil or false is a
-/// class of its own.
+/// A class of calls that are read alike, and need only one example. A response of nil or false,
+/// such as that of a failed cas, means something else than other responses, and so gets its own
+/// example.
 #[derive(PartialEq, Eq, Hash)]
 struct Class<'a> {
     f: &'a str,
@@ -93,6 +95,7 @@ fn sentence(operation: &Operation, history: &History) -> String {
         .get(&process)
         .cloned()
         .unwrap_or(process.to_string());
+    // `may_be_clients` is set if the log names no clients, so that their numbers are made up.
     let client = match name.parse::<u64>() {
         _ if history.may_be_clients.is_some() => "a client".to_owned(),
         Ok(number) => format!("client {number}"),

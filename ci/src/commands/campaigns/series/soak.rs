@@ -1,5 +1,9 @@
 //! The loop of the command `soak`: chooses a run, executes it and counts its result, until the time
 //! is up. With `--shard`, several hosts share the seeds, and `merge` joins their results.
+//!
+//! With a *swarm*, the default, each run gets random options, and some runs target a trigger point
+//! (a *moment*) that earlier runs have seen. The others are *blind*. The results are collected in
+//! the summary `series.what`.
 
 use std::time::{Duration, Instant};
 
@@ -34,6 +38,7 @@ pub async fn soak(
 ) -> anyhow::Result<CliOutput<RunSeries>> {
     let mut soak = Soak::begin(plan, args, interrupt)?;
     soak.announce();
+    // `false`: the soak is not complete yet.
     soak.save_progress(false)?;
 
     let mut printed = soak.began;
@@ -103,14 +108,17 @@ impl<'a> Soak<'a> {
         for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
             series.what.covered.add(choice, 0);
         }
-        // If the swarm chooses the kinds of fault, a kind is required only once it has been chosen.
+        // `missed` begins with all kinds of fault that must take effect, and each run removes those
+        // that did. If the swarm chooses the kinds, a kind is required only once it has been
+        // chosen.
         if !swarm.is_some_and(Swarm::draws_faults) {
             series.what.missed = needed_faults(plan)?;
         }
         if let Some(earlier) = earlier {
             series.what.go_on_from(earlier);
         }
-        // A shard need not meet all assertions: another shard may meet them, and `merge` checks that.
+        // Some assertions in the user's programs must come true in at least one run. A shard need
+        // not meet them all: another shard may, and `merge` checks that.
         series.what.needs_assertions = args.shard.is_none();
 
         let began = Instant::now();
@@ -170,6 +178,7 @@ impl<'a> Soak<'a> {
         };
 
         let (out, interrupt) = (&self.args.common.out, self.interrupt.clone());
+        // `false`: do not leave the cluster running.
         let (report, _) =
             single::run(&chosen.plan, faults, out, false, interrupt, progress).await?;
         Ok(report)
@@ -274,6 +283,7 @@ impl<'a> Soak<'a> {
     fn finish(mut self) -> anyhow::Result<CliOutput<RunSeries>> {
         let blind_runs = self.steering.as_ref().map(Steering::blind_runs);
         let summary = &mut self.series.what;
+        // Without a swarm, every run is blind, so there is no limit.
         summary.estimate_untried(blind_runs.unwrap_or(u32::MAX));
         self.series.save()?;
         self.save_progress(!self.interrupt.is_signalled())?;

@@ -44,7 +44,9 @@ pub struct ShrinkSummary {
     /// The kind of anomaly that the smaller run still has.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
+    /// The number of runs of the smallest plan that failed.
     pub fails: u32,
+    /// The number of all runs of the smallest plan.
     pub runs: u32,
     pub failed_rounds: RoundRate,
     #[serde(flatten)]
@@ -52,6 +54,7 @@ pub struct ShrinkSummary {
     pub again: String,
     pub before: PlanSize,
     pub after: PlanSize,
+    /// The number of runs of all plans that the search tried.
     pub tried: u32,
     pub seconds: f64,
     pub others: Vec<OtherFinding>,
@@ -210,6 +213,8 @@ impl ShrinkReport {
             text,
             "\nfailed:  in {rounds} rounds, and {fails} of {runs}\n         {again}"
         );
+        // There is no advice if the smallest plan can end as unknown. That includes steps that wait
+        // in vain, for example for an election, and so "miss their waits".
         let Some(SuiteAdvice {
             copy,
             entry,
