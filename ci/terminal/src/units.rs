@@ -32,7 +32,7 @@ pub fn parse_shard(text: &str) -> Result<(usize, usize), String> {
     part.ok_or_else(|| format!("expected a part such as 1/4, not `{text}`"))
 }
 
-/// Shows a time with three significant digits and a unit.
+/// Shows a time in a unit that fits its size, such as `5.0 ms`, `1.2 s` or `2 m 05 s`.
 pub struct HumanTime(pub Duration);
 
 impl HumanTime {
@@ -48,7 +48,7 @@ impl HumanTime {
 impl fmt::Display for HumanTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let seconds = self.0.as_secs_f64();
-        // Round first: 59.7 s must not become `60 s`.
+        // Round before dividing into minutes and seconds: 179.7 s must not become `2 m 60 s`.
         let (whole, minutes) = (seconds.round() as u64, (seconds / 60.0).round() as u64);
         match seconds {
             s if s < 1e-3 => write!(f, "{:.0} µs", s * 1e6),

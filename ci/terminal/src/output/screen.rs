@@ -105,7 +105,8 @@ fn fit_to_width(mut table: Table, width: usize) -> String {
     let shown = Format::positioned(|cell, at| {
         let cell = plain(cell).into_owned();
         let words = cell.split_whitespace().map(|word| word.chars().count());
-        // A short cell counts as one word, so that a number is not separated from its unit.
+        // A short cell, such as `119.9 s`, counts as one word, so that a number is not separated
+        // from its unit.
         let whole = Some(cell.chars().count()).filter(|whole| *whole <= 8);
         longest[at.col] = words.chain(whole).fold(longest[at.col], usize::max);
         cell
@@ -257,6 +258,7 @@ fn split_panels(lanes: &[&str], width: usize) -> Vec<String> {
         let least = from + (width - names) / 2;
         let parts = |at: usize, by| lines.iter().all(|line| can_split(line, at, by));
         let find = |by| (least..=most).rev().find(|at| parts(*at, by));
+        // `=` draws the band of a fault, and `-` the bar of an operation. Prefer to cut only bands.
         let until = find("=").or_else(|| find("=-")).unwrap_or(most);
         if from > names {
             panels.push(String::new());
