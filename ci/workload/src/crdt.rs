@@ -58,6 +58,7 @@ impl Workload for CrdtWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
         if stream.random_range(0..100) < READS_IN_100 {
+            // The single object has the key 0.
             return read(0);
         }
         let value = match self.object {
@@ -94,6 +95,9 @@ impl Workload for CrdtWorkload {
         }
     }
 
+    /// Returns whether a replica's state certainly misses an update. The check for convergence asks
+    /// this. For a counter, it is more lenient than `is_at_rest`, which decides when the final
+    /// reads can stop.
     fn lacks_update(&self, state: &Value) -> bool {
         let Value::Int(sum) = state else {
             return self.object == CrdtKind::Set

@@ -24,7 +24,9 @@ const SAMPLED_CALLS: u64 = 64;
 /// which a node digests in full for each status request.
 const LARGE_CALLS_PER_KEY: i64 = 64;
 
-/// Returns the workload of a protocol, if it has its own. The workload is never freed.
+/// Returns the workload of a protocol, if it has its own. The workload is never freed. `added.asks`
+/// describes the operations of the protocol's clients. A protocol with transactions has no workload
+/// of its own.
 pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
     if added.asks.has_transactions {
         return None;
@@ -40,6 +42,8 @@ pub fn note_single_history(name: &str) {
     let Some(calls) = registered::own_protocol(name).map(|own| own.asks) else {
         return;
     };
+    // With `start_instance`, each key is an *instance*: a fresh copy of the protocol, with a
+    // history of its own.
     let is_single = !calls.has_keys && calls.start_instance.is_none();
     let is_searched =
         calls.clients == Clients::Checked && matches!(calls.specification, Spec::Own(_));
@@ -107,6 +111,7 @@ impl CustomWorkload {
         let mut object = CustomWorkload {
             streams: params.worker_streams(),
             keys: Vec::new(),
+            // The key `keys_from` itself is reserved for probes.
             next_key: params.keys_from + 1,
             changes: 0,
             calls,
@@ -147,6 +152,7 @@ fn op_on(call: EncodedCall, key: Value) -> Invocation {
 impl Workload for CustomWorkload {
     fn next(&mut self, worker: usize) -> Invocation {
         let key = self.key(worker);
+        // Odd workers only read. Even workers mostly change the object.
         let reads_in_100 = if worker % 2 == 1 { 100 } else { 25 };
         let reads = self.streams[worker].random_range(0..100) < reads_in_100;
         if let Some(read) = (self.calls.read)().filter(|_| reads) {
@@ -168,6 +174,7 @@ impl Workload for CustomWorkload {
         Some(calls.map(|call| op_on(call, Value::Int(key))))
     }
 
+    /// Returns racing changes to a new key, and the read that shows which has won.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let read = (self.calls.read)().filter(|_| self.calls.has_keys)?;
         let key = Value::Int(self.new_key().0);
@@ -181,6 +188,8 @@ impl Workload for CustomWorkload {
         })
     }
 
+    /// Returns a change that only adds data, under a key that the workload never uses. A text is a
+    /// large value, so [`LARGE_CALLS_PER_KEY`] such calls share a key.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         let (call, key) = match value {
             _ if !self.calls.has_keys => return None,

@@ -1,6 +1,9 @@
 //! The operations of a protocol that runs as one fresh instance after the other. The key of an
 //! operation is the number of its instance, and the first operation with a new key starts that
 //! instance.
+//!
+//! Only the latest `LIVE_INSTANCES` instances are *live*, which means that the nodes run them. A
+//! new instance ends the oldest.
 
 use std::collections::BTreeSet;
 
@@ -25,6 +28,8 @@ const FAILURES_PER_OPERATION: u64 = 10;
 pub(super) struct InstanceWorkload {
     /// The workload that generates the calls, without keys.
     of_object: Box<dyn Workload>,
+    /// The call that does nothing but start an instance. Any other call starts its instance too, so
+    /// only the probe uses this one.
     start_call: EncodedCall,
     /// The number of the latest instances that get operations.
     in_use: u64,
@@ -93,6 +98,7 @@ impl Workload for InstanceWorkload {
         self.readable.retain(|instance| *instance > oldest);
     }
 
+    /// Returns whether an operation is the read that the user's protocol defines.
     fn is_own_read(&self, invocation: &Invocation) -> bool {
         self.of_object.is_own_read(invocation)
     }

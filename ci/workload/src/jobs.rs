@@ -93,6 +93,8 @@ impl Jobs {
         jobs.copied().map(runs).collect()
     }
 
+    /// Stops waiting for overtaken jobs. The queue may deliver them again later, so they are not
+    /// overdue.
     pub fn forget_overtaken(&mut self) {
         self.pending = self.pending.split_off(&self.last_done);
     }

@@ -5,6 +5,9 @@
 //! which have left their slots. They show whether the system lost data: in a busy key, the next
 //! write would hide the loss. Half of the idle keys are read now and then, because a node may miss
 //! data only for a while. The others are not read before the end of the run.
+//!
+//! A *sample* is a set of further keys, outside the slots. The harness writes to all keys of a
+//! sample in order to reach every shard of the system.
 
 use std::collections::VecDeque;
 
@@ -133,6 +136,7 @@ impl KeyPool {
     /// first may have lost.
     pub fn sample(&mut self, nodes: usize) -> Vec<i64> {
         std::mem::swap(&mut self.sample, &mut self.previous_sample);
+        // Two samples take turns, so each has had half of the uses.
         if (self.sample_uses / 2).is_multiple_of(SAMPLE_USES) {
             self.sample = (0..SAMPLE_KEYS_PER_NODE * nodes)
                 .map(|_| self.allocate())
@@ -153,6 +157,7 @@ impl KeyPool {
         let (key, most) = (&self.in_use[slot], self.operations_per_key);
         let most = match self.is_early(slot) {
             true => most.min(EARLY_OPERATIONS.max(self.early / EARLY_KEYS)),
+            // Lower the limit by 0, 4, 8, 12 or 16 per cent, depending on the key.
             false => most - most / 25 * (key.key as u64 % 5),
         };
         key.operations >= most
@@ -160,7 +165,8 @@ impl KeyPool {
 
     fn replace(&mut self, slot: usize) {
         let key = self.in_use[slot].key;
-        // Half of the replaced keys are read now and then. The rest wait for the final reads.
+        // Half of the replaced keys are read now and then. The rest wait for the final reads. The
+        // keys alternate in pairs, so each half has both odd and even keys.
         if key / 2 % 2 == 0 {
             self.idle.push_front(key);
             self.idle.truncate(IDLE_KEYS);

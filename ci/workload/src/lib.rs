@@ -216,7 +216,8 @@ pub trait Workload: Send {
         None
     }
 
-    /// The jobs so far, if the workload has any. The run then waits for them.
+    /// The jobs so far, if the workload submits tasks that the system's own workers run. The run
+    /// then waits for them.
     fn as_jobs(&mut self) -> Option<&mut Jobs> {
         None
     }
@@ -546,6 +547,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         name: "g-set",
         about: "elements are added to one set; in the end, every node has all of them",
         judge: Judge::History(Checker::Converging(CrdtKind::Set)),
+        // The last argument is the smallest number that is added to a counter. A set ignores it.
         make: &|params| Box::new(crdt::CrdtWorkload::new(&params, CrdtKind::Set, 1)),
         ..BASE
     },
@@ -754,6 +756,8 @@ impl WorkloadInfo {
         const DRAWN: usize = 128;
         let draw = move |seed: u64| {
             let (keys, keys_from, skipped) = match self.object {
+                // A protocol gets 1 to 3 keys, and skips up to 39 calls. The first key is
+                // `keys_from + 1`, so its keys begin at 0.
                 ObjectKind::Custom(_) => (1 + seed % 3, -1, seed / 3 % 40),
                 ObjectKind::Keys => (1, 0, 0),
                 _ => (4, 0, 0),
@@ -798,7 +802,9 @@ impl WorkloadInfo {
         }
     }
 
-    /// Returns whether the workload's object has a specification of its own.
+    /// Returns whether the workload's object has a specification of its own, which a user's
+    /// protocol in Rust supplies. Such a workload has [`ObjectKind::Custom`]. In contrast,
+    /// [`ObjectKind::Own`] and the field `own` concern the programs that a manifest names.
     pub fn is_own(&self) -> bool {
         matches!(
             self.judge,
@@ -916,8 +922,12 @@ impl WorkloadInfo {
         // For a user's own object, only its specification knows what nil means.
         let keeps_nil = self.is_own() || signature(&request.f).answer == AnswerKind::NilIsAnswer;
         match (answer, self.object) {
+            // Whatever the driver returns, a compaction is recorded with the revision that it asked
+            // for.
             (_, ObjectKind::Watches) if request.f == watches::COMPACT => &request.value,
             (_, ObjectKind::Own | ObjectKind::Watches) => answer,
+            // A counter that does not exist counts as 0. So does the number of runs of an unknown
+            // job.
             (Value::Null, ObjectKind::Counters) if request.f == "read" => &Value::Int(0),
             (_, ObjectKind::Jobs) if request.f == SUBMIT => &request.value,
             (Value::Null, ObjectKind::Jobs) => &Value::Int(0),

@@ -12,7 +12,8 @@ use super::keys::KeyPool;
 use super::transactions::{Distribution, first_key, micro, probe, read, txn};
 use super::{Contest, LoadParams, Workload};
 
-/// The number of new keys that a bulk write has.
+/// The number of new keys in a *bulk write*: a transaction that is far larger than the others. Only
+/// runs with large values have bulk writes.
 const BULK_KEYS: usize = 32;
 
 /// The number of transactions before the first bulk write. Each later bulk write comes after
@@ -92,8 +93,8 @@ impl Workload for ListAppend {
         Some([self.write_to(key), txn(vec![read(key)])])
     }
 
-    /// Each transaction reads the key first, so that two transactions that miss each other form a
-    /// cycle.
+    /// Returns racing changes to a new key, and the read that follows. Each transaction reads the
+    /// key first, so that two transactions that miss each other form a cycle.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let key = self.keys.allocate();
         let changes = (0..changes).map(|_| match self.params.txns.keys {
@@ -114,6 +115,7 @@ impl Workload for ListAppend {
         txn(vec![self.write(key)])
     }
 
+    /// Returns a write that only adds data, under a key that the workload never uses.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         Some(txn(vec![micro(self.change, key, value)]))
     }

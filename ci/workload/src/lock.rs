@@ -49,6 +49,8 @@ impl Workload for LockWorkload {
             self.retire_key(&open);
         }
         let held = self.workers[worker].holds.take();
+        // Release the held lock, unless the pool has replaced it meanwhile. A replaced lock stays
+        // held until the end of the run.
         let invocation = match held.filter(|&key| self.keys.reuse(key)) {
             Some(key) => op(RELEASE, key, Value::Null),
             None => {
@@ -62,6 +64,7 @@ impl Workload for LockWorkload {
     }
 
     fn observe(&mut self, worker: usize, invocation: &Invocation, completion: &Completion) {
+        // Ignore an operation that did not come from one of the workers.
         let Some(LockWorker { pending, holds }) = self.workers.get_mut(worker) else {
             return;
         };

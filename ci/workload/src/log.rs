@@ -101,6 +101,8 @@ impl Workload for LogWorkload {
         }
     }
 
+    /// Returns a poll at the last known offset of each log. Each should find a message at every
+    /// node before the final reads begin.
     fn awaited_reads(&self) -> Vec<Invocation> {
         self.last
             .iter()

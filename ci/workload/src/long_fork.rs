@@ -1,4 +1,5 @@
-//! Groups of keys that are written one after the other, each once, while others read whole groups.
+//! Generates the workloads `long-fork` and `predicates`. Both have groups of keys that are written
+//! one after the other, each once, while others read whole groups.
 //!
 //! In Jepsen's `long-fork`, writers do not read. The anomaly is two readers that see two writes in
 //! opposite orders, which no snapshot explains. It can come from replicas that receive the writes
@@ -53,10 +54,13 @@ impl LongFork {
 impl Workload for LongFork {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
+        // A few groups are in use at a time. `slot` selects one of them.
         let slot = self.groups.draw(stream);
         if self.params.txns.reads.draw(stream) {
             return self.maybe_scan(txn(self.groups.reads(self.groups.at(slot))));
         }
+        // `first` is the group's first key, and `written` the number of its keys that have been
+        // written.
         let (first, written) = self.groups.take(slot, self.groups.size as u64);
         let key = first + written as i64;
         let mut micros = Vec::new();

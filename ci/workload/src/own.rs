@@ -1,4 +1,6 @@
-//! A user's own workloads. Each has up to three programs: a model, its clients and a checker.
+//! A user's own workloads. Each has up to three programs: a model, its clients and a checker. The
+//! program for the clients only generates operations, which the system's driver then performs. A
+//! *visit* is one short sequence of such operations on one key.
 //!
 //! | module | holds |
 //! |---|---|
@@ -59,6 +61,8 @@ pub fn workloads_of(manifest: &Manifest) -> anyhow::Result<Vec<&'static Workload
         .any(|it| it.limits.settle.is_some());
     let has_digest = manifest.says.services().any(|it| it.digest.is_some());
     let has_operations = !manifest.says.operations.is_empty();
+    // `settle` is the time after the heal in which lagging reads must become right, or the nodes'
+    // `digest` commands must print the same state. Without anything of the kind, it has no effect.
     if has_settle && !has_digest && !has_operations && tables.all(|table| table.model.is_none()) {
         let what = "`settle` limits reads that lag, and the system has no `operations`, `model` or \
                     `digest`; leave it out";
@@ -105,7 +109,8 @@ impl OwnPrograms {
             (program, spec)
         });
 
-        // The clients have a process of their own, so that they never wait for a search.
+        // The clients have a process of their own, so that they never wait while the checker uses
+        // the model.
         let clients = table.client.as_ref().or(table.model.as_ref());
         OwnPrograms {
             name: name.to_owned(),
@@ -155,8 +160,9 @@ impl OwnPrograms {
         self.table.has_own_operations()
     }
 
-    /// Returns whether the workload gets bursts of contention without a flag. By default, only a
-    /// workload with a model does, because a user's own checker may not cope with a long history.
+    /// Returns whether the workload gets *pressure*, which means bursts of contention, without the
+    /// flag `--pressure`. By default, only a workload with a model does, because a user's own
+    /// checker may not cope with a long history.
     pub fn wants_pressure(&self) -> bool {
         self.table.pressure.unwrap_or(self.model.is_some())
     }
@@ -168,6 +174,7 @@ impl OwnPrograms {
     /// Starts the model, so that its mistakes show before anything else happens.
     pub fn start_model(&self) -> anyhow::Result<()> {
         if let Some((program, _)) = &self.model {
+            // The first request for the interface starts the model's process.
             program.interface().map_err(usage)?;
         }
         Ok(())
@@ -191,6 +198,7 @@ impl OwnPrograms {
             return Ok(());
         };
         let line = command_line(command, &self.here, Path::new(""));
+        // The second argument is an installation command for the error. There is none here.
         manifest.program(&line.program.to_string_lossy(), "")?;
 
         // An interpreter's first argument is its script.
@@ -202,7 +210,8 @@ impl OwnPrograms {
         }
     }
 
-    /// The operations that the model defines. Without a model, only the final reads are known.
+    /// The operations that the model defines. Without a model, these are the operations that the
+    /// clients' program declares: only the reads to send at the end of the run.
     pub fn operations(&self) -> &[ModelOperation] {
         match (self.model(), &self.clients) {
             (Some(model), _) => model.operations(),
@@ -216,6 +225,7 @@ impl OwnPrograms {
             Some(model) => model.operation(f),
             None => self.operations().iter().find(|it| it.name == f),
         };
+        // An operation that is not declared as a read may change something.
         operation.map_or(Access::Change, |it| it.access)
     }
 

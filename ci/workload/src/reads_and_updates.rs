@@ -81,6 +81,7 @@ impl Workload for ReadsAndUpdates {
         Some([self.update(key), read])
     }
 
+    /// Returns racing changes to a new key, and the read that shows their result.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let key = self.keys.allocate();
         Some(Contest {
@@ -103,7 +104,8 @@ impl Workload for ReadsAndUpdates {
             .collect()
     }
 
-    /// Uses an ordinary read. Any running node would answer a local read.
+    /// Uses an ordinary read. Any running node would answer a local read, even if the system as a
+    /// whole cannot serve.
     fn probe(&self) -> Invocation {
         read(self.keys.probe_key())
     }

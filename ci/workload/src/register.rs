@@ -25,7 +25,8 @@ const DOMAIN: i64 = 5;
 /// The number of recently seen values that are remembered for a key's next cas.
 const REMEMBERED: usize = 4;
 
-/// One contest in this many uses writes, which a store may treat differently. The others use cas.
+/// A *contest* is a set of racing changes to a new key. One contest in this many uses writes, which
+/// a store may treat differently. The others use cas.
 const WRITE_CONTEST_PERIOD: u64 = 4;
 
 pub struct RegisterWorkload {
@@ -57,6 +58,7 @@ impl RegisterWorkload {
             recent: BTreeMap::new(),
             unread: BTreeSet::new(),
             worker_streams: params.worker_streams(),
+            // Distinct values lie above the small domain, so the two kinds never coincide.
             next_value: DOMAIN,
             contests: 0,
         }
@@ -170,6 +172,7 @@ impl Workload for RegisterWorkload {
         op("write", key, Value::Int(self.next_value))
     }
 
+    /// Returns a write that only adds data, under a key that the workload never uses.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         Some(op("write", key, value))
     }

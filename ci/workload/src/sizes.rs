@@ -125,6 +125,7 @@ impl Padding {
     /// number.
     fn stored_form(&self, place: &Stored<'_>, number: i64) -> Value {
         let drawn = mix(mix(mix(self.seed) ^ place.key as u64) ^ number as u64);
+        // The shortest text has 2^4 bytes with mixed sizes, and 2^10 bytes with large sizes.
         let least_exponent = match self.sizes {
             Sizes::Mixed if drawn.is_multiple_of(MIXED_PERIOD) => 4,
             Sizes::Large => 10,
@@ -181,7 +182,8 @@ fn describe_damage(number: i64, written: &str, found: &str) -> Value {
     Value::Text(format!("{number} {how} at {right}"))
 }
 
-/// The values that an operation writes or compares.
+/// The values that an operation writes or compares. The second argument of `of_key` is true for the
+/// elements of a list or a set, which get shorter texts.
 fn in_request<'a>(f: &str, key: &Value, value: &'a mut Value) -> Vec<Stored<'a>> {
     match (f, value) {
         (TXN, value) => in_transaction(value),

@@ -61,6 +61,7 @@ impl Workload for TotalQueue {
         true
     }
 
+    /// Returns whether a final dequeue has found its queue empty, so that draining can stop.
     fn is_at_rest(&self, completion: &Completion) -> bool {
         *completion == Completion::Ok(Value::Null)
     }

@@ -36,6 +36,7 @@ const FIRST_REVISION: i64 = 1;
 type Position = (i64, i64);
 
 pub struct WatchWorkload {
+    /// The random number generator of each worker. These are unrelated to the streams of watches.
     worker_streams: Vec<ChaCha8Rng>,
     /// The keys in use. They are never replaced, because a long history of one key does not slow
     /// this checker down.

@@ -34,6 +34,8 @@ impl WriteSkew {
 impl Workload for WriteSkew {
     fn next(&mut self, worker: usize) -> Invocation {
         let stream = &mut self.worker_streams[worker];
+        // A few groups are in use at a time. `slot` selects one of them, and `take` returns its
+        // first key.
         let slot = self.groups.draw(stream);
         // A transaction uses every key of its group, so a group lasts for `operations_per_key`
         // transactions.

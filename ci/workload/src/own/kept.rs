@@ -1,5 +1,6 @@
-//! Keeps a workload's programs in the folder of a run, so that its history can be checked again
-//! after they have changed, or on another host.
+//! Keeps the programs of a user's workload (its model, clients and checker) in the folder of a run,
+//! so that its history can be checked again after they have changed, or on another host. In their
+//! commands, `{here}` stands for the folder of the manifest, and later for its copy.
 //!
 //! ```text
 //!   workload/
@@ -114,7 +115,8 @@ pub fn commands_file(run: &Path) -> Option<PathBuf> {
     Some(run.join(OWN_WORKLOAD).join(OWN_COMMANDS)).filter(|file| file.is_file())
 }
 
-/// Describes the programs that a run has kept. Only the user may decide to start them.
+/// Describes the programs that a run has kept, without starting them. A run's folder may come from
+/// anybody, so they start only if the user passes `--trust`.
 pub fn read(run: &Path) -> anyhow::Result<Option<&'static OwnPrograms>> {
     let Some(kept) = KeptWorkload::read(run)? else {
         return Ok(None);

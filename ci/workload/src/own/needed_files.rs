@@ -18,7 +18,8 @@ const LISTED_FILES_MAX: usize = 1_000;
 const SCRIPT_BYTES_MAX: u64 = 1 << 16;
 
 impl OwnPrograms {
-    /// Fails if `files` in the manifest names something that cannot be kept.
+    /// Checks that the entries of `files` in the manifest can be kept: each must exist, and have a
+    /// path relative to the manifest.
     pub(super) fn find_listed_files(&self, manifest: &Manifest) -> Result<(), String> {
         for path in self.listed_paths() {
             let what = if !path.exists() {
@@ -37,7 +38,7 @@ impl OwnPrograms {
     }
 
     /// Returns the needed files, relative to the folder of the programs. Only the beginning of a
-    /// path may have `..`. If a listed folder contains the folder of the `run`, that is left out.
+    /// path may have `..`. Within a listed folder, the subfolder that holds the `run` is left out.
     pub(super) fn needed_files(&self, run: &Path) -> io::Result<BTreeSet<PathBuf>> {
         let mut files = BTreeSet::new();
         for word in self.command_words() {
@@ -71,6 +72,7 @@ impl OwnPrograms {
     fn command_words(&self) -> impl Iterator<Item = String> {
         let commands = [&self.table.model, &self.table.client, &self.table.check];
         let words = commands.into_iter().flatten().flat_map(|it| &it.0);
+        // The second argument is the path of the history, which does not exist yet.
         words.map(|word| word.fill(&self.here, Path::new("")))
     }
 
@@ -79,7 +81,8 @@ impl OwnPrograms {
         words.map(|word| self.here.join(word.fill(&self.here, Path::new(""))))
     }
 
-    /// The `files` in the replies to `hello`.
+    /// The `files` that the programs list in their replies to `hello`, the first request that each
+    /// gets.
     fn reported_files(&self) -> impl Iterator<Item = &PathBuf> {
         let model = self.model.as_ref().map(|(program, _)| &**program);
         let clients = self.clients.as_ref().map(|it| it.program());

@@ -60,8 +60,9 @@ impl ModelProgram {
         description.as_ref().map_err(String::clone)
     }
 
-    /// Returns the interface of the program's model. Fails if the model has no change, or has an
-    /// eventual read with parameters.
+    /// Returns the interface of the program's model. Fails if all of its operations are reads, or
+    /// if an eventual read has parameters. An *eventual read* is sent only after the heal, and
+    /// repeated until it is right.
     pub fn interface(&self) -> Result<&ModelInterface, String> {
         let interface = &self.describe()?.interface;
         let changes = |it: &ModelOperation| !it.access.is_read();
@@ -109,6 +110,7 @@ impl ModelProgram {
     /// Starts a further process, and checks that it has the same initial state as the first.
     fn start_another(&self, initial: &ModelState) -> Result<ModelProcess, String> {
         let (process, hello) = self.start_process()?;
+        // `saved` is the model's private form of the state. Comparisons ignore it, so leave it out.
         let other = ModelState::new(&hello.state, None);
         if other != *initial {
             let (first, second) = (initial.text(), other.text());

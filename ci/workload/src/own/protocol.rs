@@ -19,24 +19,32 @@ pub enum Request<'a> {
     },
     Step {
         state: &'a RawValue,
+        /// The model's private form of the state, as it sent it. Tribunal only hands it back.
         #[serde(skip_serializing_if = "Option::is_none")]
         saved: Option<&'a str>,
         f: &'a str,
         value: &'a Value,
+        /// The parts of the system's response that the model has requested with [`StepLine::Ask`].
         #[serde(skip_serializing_if = "<[_]>::is_empty")]
         parts: &'a [AnswerPart],
+        /// True if the request is a repetition, which tests whether the model gives the same reply.
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         again: bool,
     },
+    /// Begins a *visit*: one call of the user's client function, which generates a short sequence
+    /// of operations on one key.
     Visit {
         visit: u64,
         seed: u64,
         name: String,
     },
+    /// Passes the response to a visit's last operation, or nil if it has none, and asks for the
+    /// next operation.
     Resume {
         visit: u64,
         answer: Value,
     },
+    /// Ends a visit early.
     Leave {
         visit: u64,
     },
@@ -56,6 +64,7 @@ impl<'a> Request<'a> {
 
     pub fn to_line(&self) -> String {
         let line = serde_json::to_string(self);
+        // Fractions and large numbers are stored as marked texts. Write them as JSON numbers again.
         numbers::unquote_wide_numbers(
             line.expect("a request has no map with other keys than texts"),
         )
@@ -107,6 +116,8 @@ impl std::fmt::Display for ErrorLine {
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum StepLine {
     StepOk { outcomes: Vec<OutcomeLine> },
+    /// The model needs the part of the system's response at `path`, such as an id that the system
+    /// chose.
     Ask { path: Vec<Value> },
     Error(ErrorLine),
 }

@@ -113,7 +113,8 @@ pub struct Visits {
     unknown_changes: BTreeMap<i64, usize>,
     /// The keys that were replaced because of their unknown outcomes.
     spent: BTreeSet<i64>,
-    /// The reads that need no argument, except the eventual reads.
+    /// The reads that need no argument, except the eventual reads, which are sent only after the
+    /// heal.
     plain_reads: Vec<String>,
     /// The reads that clients have generated, with their keys and arguments. Only recorded if there
     /// are no `plain_reads`.
@@ -172,7 +173,8 @@ impl Visits {
             probe: op("read", probe_key, Value::Null),
         };
 
-        // The key of the probe is never checked, so a change does no harm there.
+        // Prefer a read as the probe, and otherwise take any operation. The key of the probe is
+        // never checked, so a change does no harm there.
         let read = visits.plain_read(probe_key);
         if let Some(probe) = read.or_else(|| visits.draw_alone(probe_key, |_| true)) {
             visits.probe = probe;
@@ -245,6 +247,8 @@ impl Visits {
         let changes = open.filter(|visit| !self.programs.access(&visit.last.f).is_read());
 
         if unknown + changes.count() >= UNKNOWN_MAX && self.spent.insert(key) {
+            // Unlike a key that is only retired, an abandoned key gets no later reads from the pool
+            // either.
             self.keys.abandon(key);
         }
     }
@@ -303,6 +307,8 @@ impl Workload for Visits {
             // The visit stays with its key, even if that has just been replaced.
             self.keys.reuse(visit.key);
         } else {
+            // `draw_to_read` sometimes chooses a key that has been replaced, so visits return to
+            // old keys too.
             let key = self.keys.draw_to_read(&mut self.lanes[worker].key_stream);
             visit = self.begin(worker, key);
         }
@@ -353,6 +359,8 @@ impl Workload for Visits {
     }
 
     fn write_to_fresh_key(&mut self) -> Option<[Invocation; 2]> {
+        // The change must be followed by a read of the key, and only a read without arguments can
+        // be built here.
         self.plain_reads.first()?;
         let (key, programs) = (self.keys.allocate(), self.programs);
         let change = self.draw_alone(key, |it| !programs.access(&it.f).is_read())?;
