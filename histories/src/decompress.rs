@@ -80,6 +80,7 @@ const ZIP: &[u8] = b"PK\x03\x04";
 /// number of layers already removed.
 fn unpack(mut bytes: ByteStream, depth: usize) -> io::Result<ByteStream> {
     let mut prefix = read_prefix(&mut bytes, 16)?;
+    // Only the outermost layer is recognised as a zip file.
     if depth == 0 && prefix.starts_with(ZIP) {
         // A zip file in a pipe must be read completely first, because its index is at the end.
         bytes.read_to_end(&mut prefix)?;
@@ -143,6 +144,7 @@ fn from_zip(file: impl Read + Seek + Send + 'static) -> io::Result<ByteStream> {
     };
     // Read the entry's compressed bytes straight from the file, as a stream.
     let entry = archive.get_entry(entry).map_err(io::Error::other)?;
+    // The offsets in the file at which the entry's bytes begin and end.
     let (prefix, ends) = entry.compressed_data_range();
     let mut file = archive.into_inner().into_inner();
     file.seek(SeekFrom::Start(prefix))?;

@@ -17,8 +17,8 @@
 //! | `polylin` | [`polylin`] | operations with a start and an end, from PolyLin and fptlin |
 //!
 //! Only Tribunal's own format has a header. In all others, the operations show the workload, and
-//! the rest is as in [`Header::new`](crate::Header::new). Files that people and their programs write in EDN, JSON or
-//! tables go through four passes:
+//! the other settings of the header have the defaults of [`Header::new`](crate::Header::new). Files
+//! that people and their programs write in EDN, JSON or tables go through four passes:
 //!
 //! | pass | module | makes |
 //! |---|---|---|
@@ -28,13 +28,15 @@
 //! | 4 | [`outcome`] | ok, fail or info, and the answer |
 //!
 //! Before these passes, `envelope` removes the text that a logger put around each line. After them,
-//! `ignored` asks about the fields that are left, unless they are harmless. If a model defines the
-//! operations, `own_operations` replaces the last pass. A long file of registers goes through the
-//! same passes in `batches`, so that `stream` can pack it.
+//! `ignored` asks the user about the fields that are left, unless they cannot affect the verdict.
+//! If a model defines the operations, `own_operations` replaces the last pass. A long file of
+//! registers goes through the same passes in `batches`, so that `stream` can *pack* it: store its
+//! events in a compact form.
 //!
-//! A guess must be plausible for any recording, or it becomes a [`Question`](crate::Question).
-//! `times::fit` checks the guessed units against the log, `times::steps` checks its clock, and
-//! `outcome::fit` checks its words for outcomes.
+//! The reader often has to guess, for example the unit of a time. If the file does not clearly
+//! support a guess, it becomes a [`Question`](crate::Question) for the user. `times::fit` checks
+//! the guessed units against the log, `times::steps` checks its clock, and `outcome::fit` checks
+//! its words for outcomes.
 //!
 //! A [`Log`] may have several such files, whose rows `joined` reads in turn. `survey` finds which
 //! files belong together. `joined_events` merges files in Tribunal's own format.
@@ -322,6 +324,8 @@ impl Input {
     /// Reads the history.
     pub fn read(self, format: Format) -> Result<History, HistoryError> {
         let mut whole = Cursor::new(self.prefix).chain(self.bytes);
+        // With `Ties::Guessed`, the reader guesses the order of events that have equal times. A
+        // violation may then be due to the guess, so the file is read again with another order.
         let may_guess =
             format != Format::Jsonl && self.reading.meanings.ties == Some(Ties::Guessed);
         if !may_guess || self.path.is_file() {
@@ -389,6 +393,7 @@ type Text<'a> = Box<dyn Read + 'a>;
 /// A file with the reader for its format.
 enum Contents<'a> {
     Jsonl(Text<'a>),
+    /// EDN that Tribunal has written, with the header in a comment.
     NativeEdn(Box<NativeReader<Text<'a>>>),
     /// A file of records, whose fields go through the four passes.
     Records(Box<dyn RecordReader + 'a>),
@@ -452,6 +457,8 @@ impl Decoding {
     /// Adds the file's path, notes and warnings to its history.
     fn finish(&self, history: &mut History, path: &Path, format: Format) {
         history.path = Some(path.to_owned());
+        // `has_own_layout` says that the meanings of the fields were inferred. The other formats
+        // have fixed layouts.
         history.has_own_layout &= matches!(format, Format::Json | Format::Csv | Format::Edn);
         history.notes.extend(self.envelope_note.take());
         history.warnings.extend(self.remarks.take().warnings());
@@ -512,9 +519,11 @@ fn sessions_history(all: Transactions) -> History {
 /// Converts the transactions with these numbers, which have no times, into a history.
 pub(crate) fn sessions_excerpt(all: &Transactions, numbers: impl Iterator<Item = u32>) -> History {
     let mut history = History::new(sessions::header(), Vec::new());
+    // The reason for the choice of the workload, which the report shows.
     history.because = Some("its sessions hold transactions".to_owned());
     for number in numbers {
         let txn = &all.txns[number as usize];
+        // The transaction's micro-operations: its single reads and writes.
         let micros = Value::List(all.micros_of(number).map(|it| all.shown(it)).collect());
         let client = Process::Client(all.clients[txn.process as usize]);
         let is_aborted = txn.fate == TxnOutcome::Aborted;

@@ -89,6 +89,8 @@ fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> 
 pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> ParseResult<()> {
     let mut fields = columns(records);
     let is_of_f = |(at, _): &(usize, &Value)| records[*at].f == f;
+    // `F.answer` is not a field of the file. It stands for a response of the operation `F` that is
+    // not checked.
     let may_hold = |it: &Column| it.cells.iter().any(is_of_f) && !it.name.ends_with(".answer");
     fields.retain(|it| objects::is_known(f) && may_hold(it));
     // A field that other operations lack is more likely.
@@ -146,6 +148,7 @@ pub(super) fn ask_for_times(place: Position, fields: &IgnoredFields) -> ParseRes
 
 /// Asks which field holds the end times of operations, if there is a candidate.
 pub(super) fn ask_for_ends(records: &[OpRecord], place: Position) -> ParseResult<()> {
+    // A candidate holds times. A field whose values recur is not offered.
     let is_time =
         |it: &&Column| !it.repeats() && it.cells.iter().any(|it| times::parse_time(it.1).is_some());
     let fields = columns(records);

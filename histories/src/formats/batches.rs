@@ -1,9 +1,15 @@
-//! Takes a long file of registers through the passes of [`import`] in batches, and packs each batch.
+//! Imports a long file of registers in batches, to save memory. Each batch goes through the passes
+//! of [`import`], which turn rows into operations. It is then *packed*: its events are stored in a
+//! compact form. The *outline* is the rest of the history: its header, notes and faults.
 //!
 //! The first batch decides what the fields mean. Each later batch must lead to the same
 //! [`Decisions`]. If it does not, or if a record needs the whole file, as a retry does, the file is
 //! not packed. It is then read whole, so batches never change an event. In this module, `None`
 //! means "read the file whole instead".
+//!
+//! Questions about ignored fields are based on a random `sample` of the operations. The most
+//! important of those fields is a *condition*: the value that a write must find in order to
+//! succeed.
 //!
 //! So a long history of registers is never in memory all at once, unless it is a log with:
 //!
@@ -51,10 +57,11 @@ pub(super) struct Decisions {
     pub(super) has_tuples: bool,
     /// True if each record is a whole operation.
     pub(super) are_whole: bool,
-    /// True if no record names its client.
+    /// True if no record names its client, so that the clients were made up.
     pub(super) has_made_up: bool,
     /// True if starts or ends were filled in from neighbouring operations.
     pub(super) lacks_ends: bool,
+    /// `(zero, divisor)`: an event's time is the file's time minus `zero`, divided by `divisor`.
     pub(super) time_scale: (RawTime, RawTime),
     pub(super) duration_scale: Option<DurationScale>,
     pub(super) slack: Slack,
@@ -132,6 +139,7 @@ struct Batches {
     /// as it was written.
     has_answer: bool,
     has_written_answer: bool,
+    /// The ways in which writes and reads print fractions, such as `1.0` or `1`.
     fractions: FractionHabits,
     /// The hashes of the ids of requests, each with its client.
     requests: FxHashSet<u64>,
@@ -170,6 +178,7 @@ impl Batches {
         }
         let new = &mut self.parsed.records[self.split..];
         self.split += new.len();
+        // `false`: the values are not transactions.
         new.iter_mut()
             .all(|record| keys::split_record(record, false))
     }
@@ -212,6 +221,8 @@ impl Batches {
         let mut pairs = pairs::pair_records(parsed, outline).ok()?;
         outcome::resolve_outcomes(&mut pairs, parsed, outline).ok()?;
 
+        // `lifetime` is set if keys expire, and `has_rows` if keys are the numbers of a table's
+        // rows.
         let needs_whole_file = parsed.lifetime.is_some()
             || parsed.has_rows
             || parsed.omitted_false.is_suspected()
@@ -241,6 +252,7 @@ impl Batches {
     fn add_questions(&mut self) -> Option<()> {
         let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
         let outline = &mut self.packer.outline;
+        // A mark is a flag `--outcome NAME:VALUE=…`. Look for marks that apply to no record.
         let about_marks = self.parsed.mark_usage.check(&self.parsed.words.meanings);
         outline.warnings.extend(about_marks.ok()?);
         import::ask_about_fields(&pairs, &self.parsed, outline);
@@ -352,6 +364,8 @@ impl Batches {
             return None;
         }
         self.add_batch()?;
+        // If no read returns a value exactly as it was written, or reads print fractions
+        // differently, responses may be encoded. Decoding them needs the whole file.
         let may_be_encoded = self.has_answer && !self.has_written_answer || self.fractions.differ();
         if may_be_encoded && !self.parsed.words.meanings.is_literal {
             return None;
@@ -383,7 +397,8 @@ fn fields_of(question: &OpenQuestion) -> String {
     question.answers.first().unwrap_or(&question.topic).clone()
 }
 
-/// The fields that may turn a valid verdict into another.
+/// The fields that may turn a valid verdict into another. A question with `if_valid == Some(false)`
+/// matters only for an invalid verdict, so it is left out.
 fn possible_conditions(history: &History) -> FxHashSet<String> {
     let questions = history
         .questions

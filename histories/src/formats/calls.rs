@@ -15,7 +15,8 @@ pub(super) struct CallSpan {
     pub(super) client: Option<u64>,
     pub(super) outcome: Kind,
     /// True if the call follows the previous call of its client, although their times do not prove
-    /// that.
+    /// that. The client then takes a *turn*: it ends one call and begins the next in the same tick
+    /// of the clock. [`order::order_calls`] sets this.
     pub(super) takes_turn: bool,
     /// The position of that turn among the turns in the same tick of the clock.
     pub(super) turn_rank: u16,
@@ -62,7 +63,9 @@ impl CallSpan {
     }
 }
 
-/// Adds the events of operations.
+/// Adds the events of operations. `evidence` is what is known about their order apart from their
+/// times. A client may need several processes, and the result maps each extra process to its
+/// client.
 pub(super) fn add_operations(
     history: &mut History,
     calls: Vec<OpRecord>,
@@ -117,6 +120,7 @@ pub(super) fn with_event<T>(
 /// Derives an operation's argument from its result, by removing the values that it read.
 pub(super) fn argument_of(f: &str, result: &Value) -> Value {
     let is_read = |name: &Value| matches!(name, Value::Text(name) if name == "r" || name == "read");
+    // A micro-operation is one step of a transaction, such as `["r", key, value]`.
     let invoked = |micro: &Value| match micro {
         Value::List(parts) if parts.first().is_some_and(is_read) => {
             Value::List(parts.iter().take(2).cloned().chain([Value::Null]).collect())

@@ -21,6 +21,7 @@ use crate::Value;
 pub(super) struct EdnReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
+    /// The emptied vector of an earlier row, whose memory the next row reuses.
     spare_fields: Vec<RawField>,
     depth: usize,
     invalid: Option<Invalid>,
@@ -30,8 +31,9 @@ pub(super) struct EdnReader<R> {
     has_invocations: bool,
 }
 
-/// The syntax around the operations: none in a `Row`, or a list that lasts `Until` its closing
-/// byte.
+/// The syntax around the operations. It is `Unknown` before the first byte. With `Row`, the
+/// operations follow each other without brackets. Otherwise, they are in a list that lasts `Until`
+/// its closing byte, and has then `Ended`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum EdnContainer {
     Unknown,
@@ -242,6 +244,7 @@ impl<R: Read> EdnReader<R> {
             match source.next()? {
                 Some(b'"') => return Ok(bytes),
                 Some(b'\\') => {
+                    // The empty text says that a slash cannot be escaped, unlike in JSON.
                     bytes.extend(source.read_escape("")?.encode_utf8(&mut [0; 4]).bytes())
                 }
                 Some(byte) => bytes.push(byte),
@@ -362,6 +365,7 @@ impl<R: Read> EdnReader<R> {
         match kind.and_then(|field| field.value.as_text()) {
             Some("invoke") => self.has_invocations = true,
             Some("info" | "fail") if self.has_invocations => {
+                // The nemesis's value describes the fault, so keep it. It need not be valid.
                 let is_nemesis = fields
                     .iter()
                     .any(|it| it.value.as_text() == Some("nemesis"));
@@ -426,6 +430,8 @@ impl<R: Read> RecordReader for EdnReader<R> {
             return Ok(None);
         }
         self.source.begin_record();
+        // Make an error name the record's line. Only a record outside a list can be an unfinished
+        // last line.
         self.read_record(names)
             .map(Some)
             .map_err(|error| self.source.blame_record(error, self.outer == Row))

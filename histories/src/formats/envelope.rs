@@ -19,12 +19,15 @@ fn contents(line: &str) -> Option<String> {
     // A line may have two prefixes.
     let (text, rest) = match after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest)) {
         Some(text) => {
-            // The digits of a prefix are a time, or the number of a container.
+            // The digits of a prefix are a time, or the number of a container. Remove them, so that
+            // they do not make the field `log` differ between lines.
             let prefix = line[..line.len() - text.len()].replace(char::is_numeric, "");
             (text.to_owned(), serde_json::Value::String(prefix))
         }
         None => {
             let mut fields: serde_json::Map<_, _> = serde_json::from_str(line).ok()?;
+            // An object that names an operation is a record itself, even if it has a field such as
+            // `message`.
             let is_op = fields.keys().any(|it| Field::named(it) == Some(Field::Op));
             let is_envelope = |it: &&String| !is_op && synonyms::matches("envelope", "field", it);
             let text = fields.remove(&fields.keys().find(is_envelope)?.clone())?;
@@ -65,7 +68,8 @@ fn after_prefix(line: &str) -> Option<&str> {
 /// Returns the contents of the envelopes at the beginning of a file, if they contain records.
 pub(super) fn sniff(start: &[u8]) -> Option<String> {
     let start = String::from_utf8_lossy(start);
-    // Jepsen's log has many lines before its first operation, so return a stand-in for one.
+    // Jepsen's log has many lines before its first operation, so the beginning may have none.
+    // Return a made-up operation, from which `Format::guess` recognises the format.
     if start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen") {
         return Some("0 :invoke".to_owned());
     }
@@ -123,6 +127,8 @@ fn unwrap_lines(
         let line = match end.ends_with('\n') {
             _ if is_message => "\n".to_owned(),
             true => inner + "\n",
+            // The file has ended, or the line is too long to read at once. A space replaces the
+            // trimmed blanks.
             false => inner + " ",
         };
         Ok(Some(line.into()))

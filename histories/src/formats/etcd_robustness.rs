@@ -70,6 +70,7 @@ pub(super) fn read(source: impl Read) -> ParseResult<History> {
     }
 
     revisions::check_empty_start(&operations)?;
+    // Narrow down the revisions that each write without a response can have made.
     revisions::limit_unanswered(&mut operations);
     let snapshots = revisions::split_off_snapshots(&mut operations);
 

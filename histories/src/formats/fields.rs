@@ -71,9 +71,13 @@ pub(super) enum Field {
     Token,
     Start,
     End,
+    /// The value that a cas expects.
     Old,
+    /// The value that a cas writes.
     New,
+    /// The source of a transfer, or the old value of a cas.
     From,
+    /// The target of a transfer, or the new value of a cas.
     To,
     Amount,
     Duration,
@@ -127,8 +131,11 @@ impl Field {
         let endings = endings.filter_map(|(_, end)| plain.strip_suffix(end));
         let beginnings =
             synonyms::words_in("beginning").filter_map(|(_, begin)| plain.strip_prefix(begin));
+        // The name without each ending or beginning that it has.
         let mut both = endings.chain(beginnings);
         let of_time = || both.find_map(|name| known(name).filter(is_end));
+        // A name with a unit is a duration, or a time if the unit is smaller than a second. `scale`
+        // is the unit in seconds.
         let is_timed = |(name, scale)| {
             known(name).filter(|it| *it == Field::Duration || *it == Field::Time && scale < 1.0)
         };
@@ -187,7 +194,8 @@ pub(super) enum RecordPart {
 #[derive(Clone, Debug, Default)]
 pub(super) struct OpRecord {
     pub(super) place: Position,
-    /// The record's number in the [`Spellings`] of its file.
+    /// The record's number in the [`Spellings`] of its file, which keep indices and times as they
+    /// were written.
     pub(super) number: u32,
     pub(super) client: Option<Process>,
     pub(super) part: RecordPart,
@@ -223,6 +231,7 @@ pub(super) struct RecordExtras {
     /// The source of the record with the operation's end, if several records were merged.
     pub(super) last_part: Option<Source>,
     pub(super) ignored: IgnoredFields,
+    /// The original spelling of the fields that a flag `--outcome NAME:VALUE=…` refers to.
     pub(super) marked: Option<Box<Marked>>,
 }
 
@@ -310,11 +319,17 @@ pub(super) struct RecordSet {
     pub(super) file_clients: FileClients,
     pub(super) clock: Clock,
     spellings: Spellings,
+    /// The way in which the file writes responses.
     pub(super) style: AnswerStyle,
+    /// Signs that the recorder leaves out fields that are false, as Go's `omitempty` does.
     pub(super) omitted_false: OmittedFalse,
+    /// Signs that the recorder leaves out fields that are 0.
     pub(super) zeros: OmittedZeros,
+    /// Observations on whether the assumed meanings of the outcome words are plausible.
     pub(super) outcome_fit: OutcomeFit,
+    /// Tracks which of the flags `--outcome NAME:VALUE=…` have applied to a record.
     pub(super) mark_usage: MarkUsage,
+    /// The conclusions about the file's conventions, such as its unit of time.
     pub(super) decisions: Decisions,
     /// Set if `records` is only one batch of the file.
     pub(super) earlier: Option<EarlierBatches>,
@@ -617,6 +632,9 @@ impl RecordSet {
             && !row.typed.is_empty()
         {
             let mut other = self.parse_type(place, word.clone());
+            // If the first field has the name of a known operation, such as `read`, and this field
+            // has the start or the end, this field becomes the type. `word` is a position with a
+            // text.
             if other.part.is_some() && row.typed.word.as_ref().is_some_and(|it| is_known(&it.1)) {
                 std::mem::swap(&mut row.typed, &mut other);
             }
@@ -685,7 +703,7 @@ impl RecordSet {
         }
 
         if part.is_none() {
-            // TiPocket ends its files with a `dump`.
+            // The test tool TiPocket ends its files with a `dump`, which is not an operation.
             let is_clients = record.client_number().is_some() && record.f != "dump";
             let is_operation = is_known(&record.f) || is_clients && has_op_field;
             let error = || untimed_error(row.place, &row.fields);
@@ -789,6 +807,7 @@ impl RecordSet {
             Some("ok") => (Some(End), Some(Kind::Ok), None),
             Some(_) => (Some(End), None, None),
             None => match self.words.classify(&word) {
+                // `Wrong` is a vague word for a failure. `Absent` says that nothing was there.
                 Meaning::Outcome(kind) | Meaning::Wrong(kind) => (Some(End), Some(kind), None),
                 Meaning::Absent => (Some(End), Some(Kind::Fail), None),
                 Meaning::Nothing => (None, None, None),
@@ -853,7 +872,8 @@ impl RecordSet {
         let mut value = value.or_else(|| fields.take(Field::Input));
         let mut answer = fields.take(Field::Result);
         if is_cas(f) && fields.statuses.iter().any(StatusField::says_swapped) {
-            // The result is a zero value that only other operations set.
+            // The status already has the response of the cas. A zero result is only the default of
+            // a field that other operations set.
             answer.take_if(|it| outcome::is_zero(Some(it)));
         }
         let has_result = answer.as_ref().is_some_and(|it| *it != Value::Null);
@@ -895,7 +915,8 @@ impl RecordSet {
         }
         (record.value, record.answer) = match record.part {
             Begin => (value, None),
-            // Next to a result, a value only repeats the argument.
+            // Next to a result, a value only repeats the argument. A Jepsen completion without a
+            // value takes the next arm, because Jepsen has its responses in `value`.
             End if has_result && (value.is_some() || !self.is_jepsens) => (value, answer),
             End => (value.or(answer), None),
             Whole => (value, answer),
@@ -909,6 +930,8 @@ impl RecordSet {
                 }
                 ("putifabsent", Value::Bool(_)) => {}
                 ("putifabsent", before) => *answer = Value::Bool(*before == Value::Null),
+                // These responses mean that the operation was refused. Record them like
+                // `ok: false`.
                 ("setxx", Value::Null) | ("withdraw" | "deposit", Value::Bool(false)) => {
                     fields.add(Field::Status(StatusKind::Ok), "result", Value::Bool(false));
                 }
@@ -917,12 +940,15 @@ impl RecordSet {
         }
         fill_extras(record, fields);
         record::generalize(record);
+        // A special case such as `setnx` has become a cas. Its response says whether it succeeded.
         self.omitted_false.has_cas_answer |= !is_called_cas && is_cas(&record.f);
     }
 
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
         let place = record.place;
         if record.part != Whole {
+            // The index is in `spellings` already. Take it, so that it is not reported as an
+            // ignored field.
             fields.take(Field::Index);
             self.fill_event_time(record, fields.take_some(Field::Time))?;
             return Ok(());
@@ -965,6 +991,8 @@ impl RecordSet {
         };
         let written = written.ok_or_else(|| missing_field(place, "start", "a number"))?;
         let latest = &mut self.clock.latest_fields;
+        // Describe the two fields, the time and the duration. Calls share one description while it
+        // stays the same.
         let both = TimeFields::share(latest, &written, name, &self.words.meanings);
         let duration = RawDuration::new(value, both).ok_or_else(expected)?;
         record.extras_mut().duration = Some(duration);
@@ -1029,6 +1057,8 @@ impl RecordSet {
         let mut spellings = std::mem::take(&mut self.spellings);
         spellings.client_field = self.client_field.clone();
         if !self.decisions.are_whole {
+            // An event's time is the file's time minus `zero`, divided by `divisor`. Store that as
+            // an offset and a factor, from which reports compute the times as written.
             let (zero, divisor) = self.decisions.time_scale;
             spellings.scale_of_events =
                 Some(((-zero / divisor) as u64, (times::UNIT / divisor) as u64));
@@ -1055,8 +1085,9 @@ impl RecordSet {
         let meanings = &self.words.meanings;
         let (_, divisor) = self.decisions.time_scale;
 
-        // Starts and ends that pair up by client prove that each client is a session. Filling them
-        // in has already assumed so.
+        // `client_field` is set only if it is in doubt whether each client is one session, without
+        // threads. There is no doubt if starts and ends are separate records that pair up by
+        // client. If missing ends were filled in, that step has already assumed sessions.
         let mut client_field = None;
         if self.decisions.are_whole && !self.decisions.lacks_ends {
             client_field = self.undeclared_client_field().map(str::to_owned);
@@ -1107,6 +1138,7 @@ impl RecordSet {
         if !self.decisions.has_tuples {
             self.decisions.has_tuples = keys::split_tuples(&mut self.records);
         }
+        // Maelstrom's workload `echo` records whole replies. Keep only their payloads.
         jepsen::unwrap_echoes(&mut self.records);
         Ok(())
     }

@@ -64,6 +64,8 @@ impl Column<'_> {
         self.values.len() < self.cells.len()
     }
 
+    /// Returns true if all values could name something, such as a client or a tenant: they are
+    /// texts or whole numbers.
     pub(super) fn has_names(&self) -> bool {
         self.all(|it| matches!(it, Value::Text(_) | Value::Int(_)))
     }
@@ -176,7 +178,9 @@ impl<'a> FieldProfile<'a> {
         cells.map(|(at, value)| (&self.ops[*at], *value))
     }
 
-    /// Classifies the field. A single value shows no pattern, unless `is_one_enough`.
+    /// Classifies the field. If only one operation has the field, that shows no pattern, unless
+    /// `is_one_enough`. The caller sets that for the field of a response, when the verdict is
+    /// valid.
     fn pattern(&self, is_one_enough: bool) -> FieldPattern {
         let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
         if self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some() {
@@ -211,6 +215,7 @@ impl<'a> FieldProfile<'a> {
     /// repeat.
     fn is_per_client_or_key(&self) -> bool {
         let repeats = |groups: Option<usize>| groups.is_some_and(|it| it < self.column.cells.len());
+        // Yes and no easily fit a client or a key by chance, so each must occur several times.
         let is_common = |value| self.cells().filter(|it| it.1 == value).count() >= 4;
         self.is_everywhere
             && (repeats(self.constant_in(|it| it.client))
@@ -221,11 +226,15 @@ impl<'a> FieldProfile<'a> {
     /// Returns true if the field looks like an id: nearly every operation has its own value.
     fn is_id(&self) -> bool {
         let (different, all) = (self.column.values.len(), self.column.cells.len());
-        // A few words may be names of tenants, or of clients if no field names those.
+        // Fewer than 8 different words may be names of tenants rather than ids. They still count as
+        // ids if they have digits. They also do if no field names the clients, because they may
+        // then be the clients' names.
         let has_no_clients = self.ops[0].begin.client.is_none();
         let has_digits = |it: &Value| it.to_text().contains(char::is_numeric);
         let are_ids = all >= 8 || has_no_clients || self.column.all(has_digits);
-        // A time that only reads have may say which state they ask for.
+        // A field that only some kinds of operation have counts as an id only if its values are
+        // long, like UUIDs. A time that only reads have is no id: it may say which state they ask
+        // for.
         let is_long = |it: &Value| {
             it.to_text().len() >= 8 && (self.is_on_updates || parse_time(it).is_none())
         };
@@ -251,6 +260,7 @@ impl<'a> FieldProfile<'a> {
             let Some(number) = parse_time(value) else {
                 return false;
             };
+            // The boolean is true for the end of the operation.
             events.push((op.span[0], false, number, op));
             events.push((op.span[1], true, number, op));
         }
@@ -271,6 +281,8 @@ impl<'a> FieldProfile<'a> {
         self.is_regular
             && self.is_on_updates
             && !self.is_switch()
+            // If only updates have the field, and two of them share a value, it may be a version
+            // that they expected.
             && (self.is_on_queries || !self.is_reused())
             && (self.grows_in(|it| &it.key) || self.is_everywhere && self.grows_in(|it| it.client))
     }
@@ -289,6 +301,8 @@ impl<'a> FieldProfile<'a> {
             let trend = (both[1].0 - both[0].0).signum() * (both[1].1 - both[0].1).signum();
             (agreement, steps) = (agreement + trend, steps + trend.abs());
         }
+        // With at least 3 steps, the agreements must outnumber the disagreements by 70 % of the
+        // steps.
         self.is_everywhere && (self.column.has_unit() || steps >= 3 && agreement * 10 >= steps * 7)
     }
 }

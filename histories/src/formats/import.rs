@@ -50,6 +50,8 @@ pub(super) fn add_next_row(
                 parsed.file_clients.enter(number, path);
             }
             let added = parsed.add_row(&mut row, &rows.names);
+            // An earlier row without times was accepted provisionally, in case its times were
+            // left-out zeros. Its error comes first.
             added.map_err(|later| parsed.zeros.first_error(later))?;
             rows.notation.reuse(row);
             Ok(true)
@@ -86,13 +88,17 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut pairs = pairs::pair_records(&mut parsed, &mut history)?;
     outcome::resolve_outcomes(&mut pairs, &mut parsed, &mut history)?;
     let meanings = &parsed.words.meanings;
+    // Warn of flags `--outcome NAME:VALUE=…` that apply to nothing in this file.
     history.warnings.extend(parsed.mark_usage.check(meanings)?);
     let has_own_operations = meanings.own_operations.is_some();
     // Normalise the values, unless the user wants them literally or a model defines the operations.
     if !meanings.is_literal && !has_own_operations {
         if !parsed.is_jepsens {
+            // Turn the 0 or `""` of a take from an empty queue into nil. Jepsen's files write nil
+            // themselves.
             outcome::empty_takes::fill_nil(&mut pairs.records, &mut history);
         }
+        // Spell fractions in responses as they were written: 1.50 becomes 1.5.
         outcome::respell(&mut pairs.records);
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
@@ -114,11 +120,15 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
     history.final_reads = finals.map(|at| line_and_time(&pairs.records[at])).collect();
 
+    // The facts about the order of the calls, apart from their times.
     let mut evidence = parsed.evidence();
     let is_lock = |call: &OpRecord| objects::canonical_name(objects::LEASE, &call.f).is_some();
+    // Ties are events with equal times. Using only the proved order could split a lock's holder
+    // into several processes, so guess their order.
     if pairs.records.first().is_some_and(is_lock) {
         evidence.ties.get_or_insert(Ties::Guessed);
     }
+    // Either each record is a whole operation, or each is an invocation or a completion.
     let sessions = if pairs.are_whole {
         check_times(&mut pairs.records, &parsed, &mut history);
         add_timed(
@@ -137,10 +147,12 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     name_processes(&mut history, &parsed.clients, &sessions);
     history.spellings = Some(parsed.take_spellings());
     if has_own_operations {
+        // Remove the prefix that has hidden the names of the user's operations from the passes.
         own_operations::unmask(&mut history);
         return Ok(history);
     }
-    // A mistake in the events is reported when they are checked.
+    // Split operations on the whole store, such as `clear`, into one for each key. A mistake in the
+    // events is reported when they are checked.
     let _ = split::split_whole_store(&mut history);
     workload::guess(&mut history, parsed.named);
     if parsed.has_rows {
@@ -151,6 +163,7 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
 
 /// Adds the questions about the clock, the words for outcomes and the ignored fields.
 pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, history: &mut History) {
+    // If the file names no clients, they were made up. An ignored field may name the real ones.
     if pairs.has_made_up {
         let fields = ambiguity::client_fields(&pairs.records).into_iter();
         history.may_be_clients = Some(fields.map(str::to_owned).collect());
@@ -162,6 +175,8 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
     if !parsed.is_jepsens {
         let about_words = parsed.outcome_fit.questions().into_iter();
         let about_cas = parsed.omitted_false.ask_about_cas(&parsed.words.meanings);
+        // The file may leave out `false`, so that a failed cas looks successful. Ask only if no
+        // read has returned the value of any cas.
         let about_cas = about_cas.filter(|_| parsed.outcome_fit.are_swaps_unseen());
         let all = about_words.chain(about_cas).chain(parsed.style.questions());
         all.for_each(|it| history.ask(it));
@@ -206,6 +221,7 @@ pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
     let sets_value = micro_name(f) == Some("w") || is_cas(f);
     match micro_name(f) {
         Some("r") => true,
+        // `hides` is true if the call may have taken no time, given how its duration was rounded.
         _ if sets_value => slack.hides(call),
         _ => call.end == Some(call.begin),
     }
@@ -219,6 +235,7 @@ pub(super) fn ask_about_repeat(line: &str, is_harmless: bool) -> Question {
          or was collected twice (drop)"
     );
     let mut question = Question::new(topic, [false, true].map(Choice::DropsRepeats));
+    // `Some(false)` limits the question to an invalid verdict.
     question.if_valid = is_harmless.then_some(false);
     question
 }
@@ -236,6 +253,8 @@ fn add_timed(
         let times = if retries == 1 { "retry" } else { "retries" };
         let note = format!("requests with the same id count once: {retries} {times}");
         history.add_note(note);
+        // `are_known` is true if responses say which requests were replayed. Otherwise the merge
+        // rests only on the field with the ids, so record its name.
         history.request = request.filter(|_| !are_known);
     }
     let note = merge_records::merge_steps(&mut records)?;
@@ -315,6 +334,8 @@ pub(super) fn name_processes(
     names: &HashMap<String, u64>,
     sessions: &SessionMap,
 ) {
+    // `sessions` maps each extra process to its client. First handle the clients that have numbers
+    // in the file. Those with names are numbered from `FIRST_NAMED`.
     for (process, client) in sessions
         .iter()
         .filter(|(_, client)| **client < FIRST_NAMED || names.is_empty())
@@ -329,6 +350,7 @@ pub(super) fn name_processes(
     let has_number = |event: &Event| matches!(event.process, Process::Client(..FIRST_NAMED));
     let has_numbers = history.events.iter().any(has_number);
     let first = if has_numbers { 0 } else { FIRST_NAMED };
+    // The extra processes of named clients, each with its client's name.
     let later = sessions.iter();
     let later = later.filter_map(|(later, own)| Some((later, named.get(own)?)));
     for (number, name) in later.chain(&named) {

@@ -34,10 +34,13 @@ const EXAMPLE: &str = "a line such as `0 :invoke :read nil`";
 /// The log levels of SLF4J, through which Jepsen logs.
 const LEVELS: [&str; 5] = ["TRACE", "DEBUG", "INFO", "WARN", "ERROR"];
 
+/// Returns true for a line of Porcupine's etcd logs, which begin with the level rather than a date.
 pub(super) fn is_etcd(line: &str) -> bool {
     line.starts_with("INFO") && find_operation(line).is_some()
 }
 
+/// Returns true if a line comes from Jepsen: it has an operation, or the prefix of `jepsen.log`,
+/// whose dates end with `{GMT}`.
 pub(super) fn is_line(line: &str) -> bool {
     find_operation(line).is_some() || line.contains("{GMT}\t") && line.contains("[jepsen ")
 }
@@ -49,6 +52,7 @@ fn message_of(line: &str) -> &str {
     };
     let rest = rest.trim_start();
     match rest.strip_prefix([':', '-']) {
+        // A colon before a letter is no separator: it begins a keyword such as `:nemesis`.
         Some(after) if !after.starts_with(char::is_alphabetic) => after.trim_start(),
         _ => rest,
     }
@@ -181,6 +185,7 @@ impl<R: BufRead> LogReader<R> {
         // Only a reason may follow the value, and only an exception goes on in further lines.
         self.is_in_entry = line.contains(ERROR_TAG);
         if !is_unanswered(&row.fields) {
+            // A complete line has a process, a type, an operation and a value.
             if row.fields.len() < 4 {
                 self.remarks.add(Remark::NoValue, place.line);
             } else if !edn.has_ended()? {
@@ -242,6 +247,7 @@ fn parse_row(
             Err(_) if has_exception && fields.len() == 3 && is_unanswered(&fields) => break,
             field => field?,
         };
+        // A field's `name` is its index in `COLUMNS`, so 2 is `f`.
         if field.name == 2 && (field.invalid.is_some() || field.value.as_text().is_none()) {
             return Err(field.place.expected("an operation such as :read"));
         }
@@ -253,6 +259,7 @@ fn parse_row(
 
     if is_unanswered(&fields)
         && let [process, _, _, last] = &mut fields[..]
+        // The nemesis's events are all `:info`, and their last column is a real value.
         && process.value.as_text() != Some("nemesis")
         && (last.value.as_text().is_some() || last.invalid.is_some())
     {

@@ -61,6 +61,7 @@ impl<'a> JoinedReader<'a> {
         };
         let lines_before = self.last_line;
         self.lines.borrow_mut().add(path, lines_before);
+        // Give each file at least one line, even if it has no rows.
         self.last_line += 1;
         self.opened += 1;
 
@@ -137,6 +138,8 @@ impl RecordReader for JoinedReader<'_> {
 impl OpenedFile<'_> {
     /// Converts a row's line numbers and field numbers to those of the joined history.
     fn renumber(&mut self, row: &mut RawRow, names: &mut Vec<String>) {
+        // `probable` is the number that the name has if all files have the same fields. It is tried
+        // first.
         for (probable, name) in self.names.iter().enumerate().skip(self.numbers.len()) {
             self.numbers
                 .push(intern_name(names, name.as_bytes(), probable));
@@ -147,6 +150,7 @@ impl OpenedFile<'_> {
             field.name = self.numbers[field.name];
             field.place.line += self.lines_before;
             if let Some(invalid) = &mut field.invalid {
+                // The first part of `invalid` is the position of the invalid value.
                 invalid.0.line += self.lines_before;
             }
         }

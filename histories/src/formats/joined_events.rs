@@ -95,6 +95,7 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
     if has_invented_order(&all) {
         let topic =
             "the order of events that have the same time in different files; record finer times";
+        // `false`: the question matters only if the verdict is invalid.
         joined.ask(Question::without_answers(topic, false));
     }
     for (placed, index) in all.into_iter().zip(0..) {
@@ -154,6 +155,9 @@ impl Processes {
         let number = *self.of_file.entry(own).or_insert_with(|| {
             let goes_on = self.latest.get(&own).is_none_or(|&(latest, last_kind)| {
                 let is_open = last_kind == Kind::Invoke;
+                // The event must not be earlier, and the process must not have ended with an
+                // unknown outcome. A completion must follow an open call, and an invocation must
+                // not.
                 latest <= time && last_kind != Kind::Info && is_open == (kind != Kind::Invoke)
             });
             if goes_on {

@@ -23,6 +23,8 @@ pub(super) struct JsonReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
     depth: usize,
+    /// The first number in the current field that has probably lost digits, with its position. It
+    /// moves into the field, and is an error only if that field matters.
     pub(super) invalid: Option<Invalid>,
     outer: JsonContainer,
     /// The first operation of a nested list, which was read to recognise the list.
@@ -38,7 +40,9 @@ pub(super) struct JsonReader<R> {
 /// The fields that belong to an operation itself.
 const OWN_FIELDS: [Field; 6] = [Op, Client, Key, Input, Field::Value, Field::Result];
 
-/// The syntax around the operations: none in a `Row`, or else an array.
+/// The syntax around the operations. It is `Unknown` before the first byte. With `Row`, the objects
+/// follow each other without an array. Otherwise, an array has just `Begun`, is being read
+/// (`Array`), or has `Ended`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonContainer {
     Unknown,
@@ -280,6 +284,8 @@ impl<R: Read> JsonReader<R> {
             if !source.eat(b'\\')? {
                 return Err(source.expected("the end of a string"));
             }
+            // `"/ "` says that a slash can be escaped. It is also a part of the error's list of
+            // escapes.
             bytes.extend(source.read_escape("/ ")?.encode_utf8(&mut [0; 4]).bytes());
         }
     }
@@ -346,6 +352,8 @@ impl<R: Read> JsonReader<R> {
         let (place, fields) = self.first.take()?;
         let (mut row, invalid) = (RawRow::new(place, fields, names), self.invalid.take());
         for field in &mut row.fields {
+            // It is no longer known which field had the invalid number. That number became a text,
+            // so mark all texts.
             field.invalid = invalid.clone().filter(|_| field.value.as_text().is_some());
         }
         Some(row)
@@ -357,6 +365,8 @@ impl<R: Read> JsonReader<R> {
         may_hold: bool,
     ) -> ParseResult<Option<RawRow>> {
         self.source.begin_record();
+        // Make an error name the record's line. Only a record outside an array can be an unfinished
+        // last line.
         let row = self
             .scan_object(names, 1, may_hold)
             .map_err(|error| self.source.blame_record(error, self.outer == Row))?;
@@ -472,6 +482,8 @@ fn has_operations(list: &Value) -> bool {
     elements.iter().filter_map(Value::as_map).any(is_operation)
 }
 
+/// Returns true if an object looks like an operation. So does an object with a list of timed
+/// records, such as one client's calls, which `rows` unpacks.
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
     let has_part = has_role(fields, &[Key, Field::Value, Input, Field::Result, Client]);
     has_part && has_role(fields, &[Op, Type, Start]) || fields.values().any(are_records)

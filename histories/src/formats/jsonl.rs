@@ -22,6 +22,7 @@ pub(super) const EARLY_CHECK: usize = 1 << 12;
 pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
     let mut lines = LineReader::new(source);
     let mut history = History::new(read_header(&mut lines)?, Vec::new());
+    // The field `final` marks a read at the end of the run, which must see everything.
     let final_field = Finder::new("\"final\"");
     while let Some(event) = read_event(&mut lines, &mut history.truncated)? {
         // Few lines have this field, so only those are parsed again.
@@ -30,6 +31,8 @@ pub(super) fn read(source: impl BufRead) -> ParseResult<History> {
         if may_be_final && is_final(&lines.line) {
             history.mark_final(history.events.len() - 1);
         }
+        // Stop early if the events do not pair. The same error is reported when the history is
+        // checked.
         if history.events.len() == EARLY_CHECK && history.pairs().is_err() {
             break;
         }
@@ -98,7 +101,8 @@ fn is_final(line: &[u8]) -> bool {
     parse::<Mark>(line).is_ok_and(|mark| mark.is_final)
 }
 
-/// Parses an event. Few events have a wide number, so only those take the slower, exact path.
+/// Parses an event. Few events have a *wide number*, which is a fraction or does not fit 64 bits.
+/// Only those take the slower, exact path.
 fn parse_event(line: &[u8]) -> Result<Event, (usize, String)> {
     let is_exact = |event: &Event| {
         !event.value.has_wide_number() && !event.key.as_ref().is_some_and(Value::has_wide_number)

@@ -1,4 +1,6 @@
-//! Interprets the time to live in a field such as `ttl`, `lease_ms` or `expires_at`.
+//! Interprets the time to live in a field such as `ttl`, `lease_ms` or `expires_at`. The import
+//! uses it to decide whether a key may have expired during the history, which would explain a read
+//! of nil.
 
 use super::times;
 use crate::Value;
@@ -25,6 +27,7 @@ pub(super) fn likely_seconds(name: &str, limit: &Value) -> f64 {
 /// The shortest duration in seconds that the limit may stand for.
 pub(super) fn shortest_seconds(name: &str, limit: &Value) -> f64 {
     if is_deadline(name, limit) {
+        // The time that is left until a deadline is not known here, and may be none.
         return 0.0;
     }
 
@@ -41,6 +44,8 @@ fn unit_of(name: &str) -> Option<f64> {
     match &*normalize(name) {
         "ex" => Some(1.0),
         "px" => Some(1e-3),
+        // Several units may fit the end of a name, such as `s` and `ms`. Take the shortest, in
+        // seconds.
         name => times::without_unit(name).map(|it| it.1).reduce(f64::min),
     }
 }

@@ -1,7 +1,8 @@
 //! A log as its user names it: a file, a pipe, or several files that form one history.
 //!
-//! A log can be read repeatedly, with different [`Meanings`](crate::Meanings) each time. So the
-//! answers to its questions can be tried one by one.
+//! A log can be read repeatedly, with different [`Meanings`](crate::Meanings) each time. If
+//! something in it is unclear, such as the meaning of a field, the reader raises a *question* with
+//! possible answers. So those answers can be tried one by one.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, Read};
@@ -23,9 +24,9 @@ use crate::origin::FileLines;
 use crate::question::Question;
 use crate::{Header, History, HistoryError, LimitReached, PackedHistory, ReadOptions};
 
-/// The maximum number of questions that a survey answers by itself. A record can leave open its
-/// times, its operation and its outcome. The limit stops an answer that settles nothing from
-/// looping forever.
+/// The maximum number of questions that a survey answers by itself. A *survey* reads the beginning
+/// of a file, to learn who wrote it and when. A record can leave open its times, its operation and
+/// its outcome. The limit stops an answer that settles nothing from looping forever.
 const SURVEY_QUESTIONS_MAX: usize = 8;
 
 /// The files of one history.
@@ -158,8 +159,9 @@ impl Log {
         Ok(joined_events::join(&paths, parts)?)
     }
 
-    /// Reads a long history of registers, if `is_wanted` accepts its header. Returns `None` if it
-    /// cannot be packed; [read](Log::read) it whole instead.
+    /// Reads a long history of registers in a *packed* form, which takes less memory, if
+    /// `is_wanted` accepts its header. Returns `None` if it cannot be packed; [read](Log::read) it
+    /// whole instead.
     ///
     /// # Errors
     ///
@@ -190,11 +192,13 @@ impl Log {
         let mut packed = match packer {
             Ok(Some(packer)) => packer.finish(),
             Ok(None) => return Ok(None),
-            // Leave an early error to the usual reader, which gives more advice.
+            // Leave an error in the first `EARLY_CHECK` lines to the usual reader, which gives more
+            // advice.
             Err(error) if error.line().is_some_and(|it| it < EARLY_CHECK) => return Ok(None),
             Err(error) => return Err(files.locate(error)),
         };
         packed.text_bytes = files.bytes.get();
+        // The outline is the history without its packed events. It gets the notes and warnings.
         files.finish(&mut packed.outline);
         Ok(Some(packed))
     }
@@ -255,6 +259,7 @@ impl<'a> OpenFiles<'a> {
             return self.open_file(0, words);
         }
 
+        // The closure outlives the borrowed vocabulary, so it needs its own.
         let words = Vocabulary::new((*words.meanings).clone());
         let open = move |number| {
             match self.open_file(number, &words)? {

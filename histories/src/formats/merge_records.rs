@@ -116,6 +116,7 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     };
     let last_part = end.or(steps.last()).map(OpRecord::source);
     let mut first = steps.into_iter().next().expect("it has a first step");
+    // The operation's completion will refer to the line of its last record.
     first.extras_mut().last_part = last_part;
     Ok(OpRecord {
         f: "txn".to_owned(),
@@ -131,7 +132,7 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
 
 /// Merges a request and its retries into one operation. They come from one client, share an id, and
 /// make the same call. Returns the number of retries, and whether the responses say which ones were
-/// replayed.
+/// *replayed*: not executed again, but answered with the earlier result.
 pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
     if records.iter().any(|it| it.extras().request.is_some()) {
         records.sort_by_cached_key(|it| it.begin);
@@ -211,6 +212,8 @@ pub(super) fn without_repeats(pairs: PairedRecords) -> Vec<OpRecord> {
             Some(&first) if is_replayed(record) => {
                 left_out[begin] = true;
                 let is_known = records[first].kind == Some(Kind::Ok);
+                // If the first attempt succeeded, drop the retry's completion. Otherwise drop the
+                // first completion, so that the retry's ends the operation.
                 left_out[if is_known { place } else { first }] = true;
             }
             _ => drop(ended.insert(id, place)),

@@ -29,11 +29,13 @@ pub(super) fn complete_calls(
 ) -> ParseResult<()> {
     let lack_ends = records.len() > 1 && records.iter().all(|it| it.end.is_none());
     let missing = records.iter().filter(|it| it.begin.is_none()).count();
+    // Here, "ends" means both ends of a call: the flag says that some times were filled in.
     parsed.decisions.lacks_ends = lack_ends || missing > 0;
     if parsed.decisions.lacks_ends
         && are_mixed(records, |it| it.end.or(it.begin))
         && let Some(name) = parsed.undeclared_client_field()
     {
+        // The question matters only for an invalid verdict, and has no answers but those listed.
         history.ask(order::ask_about_threads(name).limited_to(false, false));
     }
 
@@ -141,6 +143,7 @@ pub(super) fn complete_events(
     if !have_begins && !records.is_empty() {
         parsed.decisions.lacks_ends = true;
         let is_by_lines = parsed.words.meanings.order == Some(RealOrder::Lines);
+        // A record of a single event keeps its time in `begin`, even if it is a completion.
         if !is_by_lines && records.iter().all(|it| it.begin.is_some()) {
             events::sort_mixed_lines(records)?;
             records.sort_by_key(|it| it.begin);

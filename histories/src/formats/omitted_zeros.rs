@@ -21,13 +21,15 @@ use crate::objects::is_query;
 use crate::origin::FileLines;
 use crate::{Choice, Kind, Process, Question, Value};
 
-/// The latest that the first recorded time may be, in ticks, for missing times to count as 0.
+/// The latest that the first recorded time may be, for missing times to count as 0. It is in
+/// *ticks*, the unit of the file's times.
 const FIRST_TIME_MAX: i128 = 100_000;
 
 /// The maximum number of records without times. No real log has more calls in its first tick.
 const UNTIMED_MAX: usize = 10_000;
 
-/// The longest that the shortest duration may be. Above this, no duration was rounded to 0.
+/// The longest that the shortest duration may be, in the unit of the file's durations. Above this,
+/// no duration was rounded to 0.
 const SHORTEST_DURATION_MAX: f64 = 2.0;
 
 #[derive(Default)]
@@ -36,7 +38,8 @@ pub(super) struct OmittedZeros {
     untimed: Vec<u32>,
     /// The error for the first of those records, in case their times are not zeros.
     error: Option<ParseError>,
-    /// True if a zero was filled in or asked about, which only a whole file justifies.
+    /// True if a zero was filled in or asked about. That decision needs all records, so such a file
+    /// is not read in batches.
     pub(super) are_suspected: bool,
 }
 
@@ -63,8 +66,8 @@ impl OmittedZeros {
     }
 
     /// Accepts the records without times, if they are the first of their file in a log that counts
-    /// from 0. A call with a duration may have been written later, but before the other calls of
-    /// its client.
+    /// from 0. A call with a duration may come later in the file, because it may have ended late.
+    /// It must still be the first call of its client.
     pub(super) fn confirm_times(
         &mut self,
         records: &[OpRecord],
@@ -93,6 +96,8 @@ impl OmittedZeros {
                 timed_files.insert(file);
             }
             earliest = times.chain(earliest).min();
+            // Times are restored only in files whose records are whole operations, rather than
+            // single events.
             if record.part != Whole {
                 return Err(error);
             }
@@ -106,6 +111,8 @@ impl OmittedZeros {
     /// Gives the records without a client the number 0, if all others have other numbers.
     pub(super) fn fill_clients(&mut self, records: &mut [OpRecord]) {
         let is_other = |it: &OpRecord| {
+            // Clients with names are numbered from `FIRST_NAMED`, so this accepts only real numbers
+            // above 0.
             it.client_number()
                 .is_none_or(|it| (1..FIRST_NAMED).contains(&it))
         };
@@ -141,6 +148,7 @@ impl OmittedZeros {
         let fields = Arc::clone(&shortest.fields);
         let mut lacking = Vec::from_iter(records.iter_mut().filter(|it| lacks_duration(it, words)));
         self.are_suspected |= !lacking.is_empty();
+        // Return if no call lacks a duration.
         lacking.first()?;
 
         // If some have surely ended, the others probably have too.
@@ -160,6 +168,8 @@ impl OmittedZeros {
             );
             let other = if likely == Kind::Ok { Kind::Info } else { Kind::Ok };
             let answers = [likely, other].map(|it| Choice::Outcome(word.clone(), it));
+            // The question matters only for a valid verdict if the calls count as unfinished, and
+            // otherwise only for an invalid one. It has no further answers.
             Question::new(topic, answers).limited_to(likely == Kind::Info, false)
         });
 

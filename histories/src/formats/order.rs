@@ -14,9 +14,9 @@
 //! theorem 4).
 //!
 //! So a file is read with more order than it proves, or with less: [`Ties`] chooses. More order can
-//! only show that the history is valid, and less order only that it is invalid. The checker of
-//! linearizability reduces a guess to the proved order, by the times and the processes of its
-//! events.
+//! only show that the history is valid, and less order only that it is invalid. Each choice gives
+//! another *reading* of the file. The checker of linearizability can also recover the proved order
+//! from a guessed one, by the times and the processes of its events.
 
 pub(crate) mod events;
 mod processes;
@@ -41,7 +41,8 @@ pub enum Ties {
     /// Use only the order that the file proves. A client may become several processes. A violation
     /// is certain.
     Proved,
-    /// Also keep the order of one client's calls. Its number is below [`OpenOrder::tied_clients`].
+    /// Also keep the order of one client's calls. The number selects one of the clients that take
+    /// turns in the same ticks, and is below [`OpenOrder::tied_clients`].
     OfClient(usize),
     /// Keep the order of every client's calls, which also orders some calls of different clients. A
     /// valid verdict is certain.
@@ -77,7 +78,8 @@ pub struct OpenOrder {
     /// The question to ask if the guess is the order of the lines. The first answer says that this
     /// order is real.
     pub about_lines: Option<Question>,
-    /// [`OpenOrder::about_sessions`] with flags for answers.
+    /// [`OpenOrder::about_sessions`] in the form for reports, in which each answer is the text of
+    /// its command-line flags.
     pub doubt: Option<OpenQuestion>,
     /// [`OpenOrder::about_lines`] with flags for answers.
     pub doubt_about_lines: Option<OpenQuestion>,
@@ -89,6 +91,8 @@ pub struct OpenOrder {
 #[derive(Default)]
 pub(super) struct Evidence {
     pub(super) ties: Option<Ties>,
+    /// With [`Ties::Proved`], the client whose calls keep their order even in ticks in which others
+    /// take a turn.
     pub(super) favoured_client: Option<u64>,
     pub(super) declared: Option<RealOrder>,
     /// The field with the clients' names, unless each name is known to be one session.
@@ -178,6 +182,7 @@ pub(super) fn order_calls(
         calls.sort_by_key(|it| it.begin);
     }
 
+    // In doubt, the proved order has no turns at all. So at least one reading has more order.
     let tied_clients = tied.len().max(usize::from(doubt.is_some()));
     history.open_order = OpenOrder {
         is_guessed: evidence.ties() == Ties::Guessed && tied_clients > 0,
@@ -258,6 +263,7 @@ fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
         turns.extend_from_slice(its_turns);
         ends.extend_from_slice(end);
     }
+    // `turn_rank` is the position that the guess has given a turn among those of its tick.
     turns.sort_by_key(|[_, (begun, _)]| calls[*begun as usize].turn_rank);
 
     let in_order = starts.iter().chain(turns.as_flattened()).chain(&ends);
@@ -282,7 +288,8 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
     let is_tie = |tick: &&[CallSpan]| {
         let (first, last) = (tick[0], tick[tick.len() - 1]);
         // A call longer than one tick really overlaps others. Only large times come from a real
-        // clock; small ones are made up.
+        // clock: microseconds and nanoseconds since 1970 exceed 10^15. Smaller times may be made
+        // up, such as the numbers of steps.
         let longest = if first.begin > 10_u64.pow(15) {
             digit
         } else {
@@ -310,6 +317,7 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
         history.warnings.push(text);
     } else {
         let topic = format!("the order of the operations: {text}");
+        // `true`: the question matters only if the verdict is valid.
         history.ask(Question::without_answers(topic, true));
     }
     true

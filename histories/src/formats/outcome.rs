@@ -50,7 +50,8 @@ pub(super) const ALL_FIELDS: &str = "*";
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meanings {
     words: BTreeMap<String, Kind>,
-    /// The outcomes that apply only to some calls, by their [`marks`] in lower case.
+    /// The outcomes that apply only to some calls, by their [`marks`] in lower case. A mark is the
+    /// `NAME:VALUE` in `--outcome NAME:VALUE=fail`.
     marks: BTreeMap<String, Kind>,
     fields: BTreeMap<String, String>,
     /// The usual name of each operation, by the file's name for it.
@@ -59,18 +60,19 @@ pub struct Meanings {
     pub(super) own_operations: Option<OwnOperations>,
     /// True if fractions and large numbers are numbers, and not texts.
     pub(super) keeps_numbers: bool,
-    /// The way to order calls with equal times. The default is [`Ties::Proved`], except for locks,
-    /// whose holders must stay one process each.
+    /// The way to order calls with equal times. The default is [`Ties::Proved`], which uses only
+    /// the order that the file proves. Locks are the exception, because their holders must stay one
+    /// process each.
     pub ties: Option<Ties>,
-    /// With [`Ties::Proved`], the client that keeps its order even in the ticks in which others
-    /// take a turn. A violation is still certain.
+    /// With [`Ties::Proved`], the client that keeps its order even if others end one call and begin
+    /// the next at the same time as it does. A violation is still certain.
     pub favoured_client: Option<String>,
     /// The real order of a log of events; by default, the file shows it.
     pub order: Option<RealOrder>,
     /// True if responses are compared as they are, and never decoded.
     pub is_literal: bool,
-    /// True if a line that repeats another is left out. By default it counts, and raises a
-    /// question.
+    /// True if a line that repeats another is left out, and false if it counts. With `None`, it
+    /// counts, and raises a question.
     pub drops_duplicates: Option<bool>,
 }
 
@@ -144,6 +146,7 @@ impl Meanings {
                 &["increment", "decrement", "delete"],
                 name.strip_suffix(".answer")?,
             )?;
+            // The keys are normalised, which removes the dot.
             self.fields.get(&format!("{usual}answer"))
         };
         self.fields
@@ -196,6 +199,7 @@ pub(super) fn resolve_outcomes(
         .apply_marks(pairs, &mut parsed.mark_usage);
     // If a model defines the operations, no name has its usual meaning.
     if let Some(operations) = parsed.words.meanings.own_operations.clone() {
+        // The file writes NaN for an empty cell.
         if parsed.has_nan_for_nil {
             own_operations::replace_nans(pairs);
         }
@@ -205,7 +209,8 @@ pub(super) fn resolve_outcomes(
         return Ok(());
     }
 
-    // First learn the conventions of the file from all records.
+    // First learn the conventions of the file from all records. For example, a recorder may leave
+    // out a field such as `ok` when it is false, as Go's `omitempty` does.
     let omitted = &mut parsed.omitted_false;
     omitted.observe(pairs, &mut parsed.words);
     if let Some(question) = omitted.resolve(pairs, &mut parsed.words) {
@@ -240,6 +245,9 @@ pub(super) fn resolve_outcomes(
         let record = &mut pairs.records[place];
         let mut answer = it.take_answer(record);
         let marked = record.extras().marked.as_ref();
+        // `words` classifies the statuses and the response below. `of_call` tells it of a word that
+        // the user has given a meaning for this call only. In `refusal`, it notes the word that
+        // makes the call fail.
         parsed.words.of_call = marked.and_then(|it| it.meaning.clone());
         parsed.words.refusal = None;
 
@@ -263,6 +271,7 @@ pub(super) fn resolve_outcomes(
         let mut outcome = match meaning {
             Meaning::Outcome(kind) => kind,
             Meaning::Absent if it.is_read => {
+                // The file has an explicit way to say that a read found nothing.
                 history.says_nothing = true;
                 answer = Some(Value::Null);
                 Kind::Ok
@@ -294,6 +303,8 @@ pub(super) fn resolve_outcomes(
             refusal: parsed.words.refusal.take(),
         };
         parsed.outcome_fit.observe(&it, ending);
+        // Some responses are checked only under another operation. For example, a delete that
+        // returns the removed value becomes a cas to nil.
         let restated = (outcome == Kind::Ok).then(|| style.restate(&it, &value, &parsed.words));
         record.kind = Some(outcome);
         if is_whole && outcome == Kind::Ok && record.end.is_none() {
@@ -302,7 +313,7 @@ pub(super) fn resolve_outcomes(
         if !style.ignored.is_empty() {
             record.extras_mut().ignored.append(&mut style.ignored);
         }
-        // Write the result back, as another operation if that one checks the response.
+        // Write the result back, as the restated operation if there is one.
         match restated.flatten() {
             Some(Restated {
                 f,
@@ -319,7 +330,8 @@ pub(super) fn resolve_outcomes(
                 (record.f, *record.result_mut()) = (it.f, Some(value));
                 if let Some(begun) = begun {
                     // A value next to a read's response came from the completion, so it is not the
-                    // argument.
+                    // argument. For such a completion, `it.is_whole` is true, because its response
+                    // has a field of its own, but `is_whole` is false.
                     let is_of_end = it.is_read && it.is_whole && !is_whole;
                     pairs.records[begun].value = it.argument.filter(|_| !is_of_end);
                 }
@@ -344,6 +356,7 @@ pub(super) fn resolve_outcomes(
             ask_for_value(&pairs.records, &f, place)?;
         }
     }
+    // If appends returned numbers that are not checked, record the name of their field.
     history.numbers = parsed.result.clone().filter(|_| style.has_append_numbers);
     history.repeats_amounts = style.rules.numbers.repeats_amounts;
     history.notes.extend(parsed.words.summary());
@@ -380,8 +393,9 @@ impl PendingAnswer {
         record.answer.take()
     }
 
-    /// Returns true if the user has said that a read with `false` succeeded, and this read has no
-    /// value but a zero.
+    /// Returns true if this read found nothing, as in Go's `value, ok := m[key]`. The read has a
+    /// status such as `false`, which the user has declared to be a success, and its value is only a
+    /// zero.
     fn is_marked_as_miss(&self, answer: Option<&Value>, words: &Vocabulary) -> bool {
         let says_no = matches!(&words.of_call, Some((word, _)) if status_words::is_no(word));
         if !self.is_read || !says_no {

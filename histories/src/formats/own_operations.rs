@@ -50,7 +50,8 @@ pub(super) fn unmask(history: &mut History) {
     history.header = Header::new(WORKLOAD);
 }
 
-/// Pass 4 for such a file: decides the outcome and the response of every operation.
+/// Decides the outcome and the response of every operation. For such a file, this replaces the
+/// module `outcome`, the last of the import's four passes.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     operations: &OwnOperations,
@@ -81,8 +82,9 @@ pub(super) fn resolve_outcomes(
         *has_answers.entry(record.f.clone()).or_default() |= record.result().is_some();
     }
 
-    // An operation that never has a response is only acknowledged, which a history shows as its
-    // argument. If only some calls have none, the writer of the file has left out nil.
+    // An operation that never has a response is only acknowledged. As in Jepsen, its completion
+    // then repeats its argument. If only some calls have none, the writer of the file has left out
+    // nil.
     for &end in &ends {
         if !has_answers[&pairs.records[end].f] {
             let argument = pairs.records[pairs.begins[end].unwrap_or(end)]

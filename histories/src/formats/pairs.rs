@@ -18,6 +18,7 @@ pub(super) struct PairedRecords {
     /// For each completion, the position of its invocation, if it has one. Any other record has its
     /// own position.
     pub(super) begins: Vec<Option<usize>>,
+    /// True if each record is a whole operation, rather than an invocation or a completion.
     pub(super) are_whole: bool,
     /// True if clients were made up, because no record names one.
     pub(super) has_made_up: bool,
@@ -38,6 +39,8 @@ pub(super) fn pair_records(
         return Err(place.expected(expected));
     }
     let are_whole = first.is_some();
+    // With invocations but no clients, all records count as one client's, so no clients are made
+    // up.
     let has_made_up = lack_clients(&records) && !records.iter().any(is_begin);
 
     let question = parsed.zeros.fill_durations(&mut records, &mut parsed.words);
@@ -55,7 +58,8 @@ pub(super) fn pair_records(
     parsed.decisions.are_whole = are_whole;
     parsed.decisions.has_made_up = has_made_up;
 
-    // Invocations that earlier batches left open may complete in this one.
+    // A long file is read in batches of records. Invocations that earlier batches left open may
+    // complete in this one.
     if let Some(earlier) = &mut parsed.earlier {
         records.splice(..0, earlier.open.drain(..));
     }

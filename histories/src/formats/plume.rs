@@ -39,7 +39,7 @@ pub(super) fn read_sessions(source: impl BufRead) -> ParseResult<Transactions> {
             current = id;
             let known = begun.entry(session).or_default();
             // A transaction's lines may be interrupted by another's. Each run of aborted lines is a
-            // new transaction.
+            // new transaction. The second argument of `begin` is true for a committed transaction.
             match known.number(transaction) {
                 _ if transaction == ABORTED => {
                     sessions.begin(session, false, Some(lines.number));

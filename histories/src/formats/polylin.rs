@@ -58,6 +58,8 @@ pub(super) fn read(source: impl BufRead, ties: Option<Ties>) -> ParseResult<Hist
         return Err(lines.expected(1, expected));
     };
     let mut operations: Vec<OpRecord> = Vec::new();
+    // `spellings` keeps the times as they were written, for reports. `remarks` collects warnings
+    // about lines.
     let mut spellings = Spellings::default();
     let mut remarks = Remarks::default();
     while lines.next()? {
@@ -127,10 +129,12 @@ fn parse_line(
         let expected = "a time: a whole number, not below 0";
         word.parse().map_err(|_| line.expected_at(word, expected))
     };
+    // A process is a whole number that is not negative, just like a time.
     let process = has_process.then(|| time(0)).transpose()?;
     let (begin, end) = (time(begin_at)?, time(begin_at + 1)?);
     let method = name.to_ascii_lowercase();
     let first = value(0)?;
+    // Each returns the operation's name, argument and result, and the number of values on its line.
     let puts = |f| (f, Value::Int(first), Value::Int(first), 1);
     let takes = |f| (f, Value::Null, (first != -1).then_some(first).into(), 1);
     // `count` is the number of values that the line must have.

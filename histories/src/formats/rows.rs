@@ -131,13 +131,16 @@ impl<N: RecordReader> RowReader<N> {
             let Some(mut row) = self.notation.next_row(&mut self.names)? else {
                 break;
             };
-            // The keys that a Jepsen suite adds to an operation hold no further operations.
+            // Leave a row in Jepsen's terms as it is. A Jepsen test may add any field to an
+            // operation, but such a field holds no further operations.
             if !row.fields.iter().any(may_hold_records)
                 || jepsen::type_of(&row, &self.names).is_some()
             {
                 return Ok(Some(row));
             }
             self.unpack_operation(&mut row);
+            // A field's role is its meaning, by its name. `Parts` is the role of a field such as
+            // `ops`.
             let holds = |it: &RawField| are_records(&it.value) && self.role(it) == Some(Parts);
             match row.fields.iter().position(holds) {
                 Some(at) => self.split(row.fields.swap_remove(at).value, row),
@@ -165,6 +168,8 @@ impl<N: RecordReader> RowReader<N> {
             && let Value::Map(inner) = row.fields.remove(at).value
         {
             let inner = RawRow::new(row.place, inner, &mut self.names).fields;
+            // Put the nested fields first, so that they outrank the logger's own fields of the same
+            // role.
             row.fields.splice(..0, inner.into_iter().rev());
         }
     }

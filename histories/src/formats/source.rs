@@ -4,7 +4,8 @@ use std::io::{self, Read};
 
 use crate::{Answer, Truncated};
 
-/// The deepest nesting that serde_json reads in an event.
+/// The deepest nesting that serde_json reads in an event. With the same limit for all formats, any
+/// history can be written in Tribunal's own format and read again.
 pub(super) const DEPTH_MAX: usize = 126;
 /// The longest text in bytes. `TOKEN_MAX` limits numbers, names and symbols.
 pub(super) const TEXT_MAX: usize = 1 << 24;
@@ -261,9 +262,9 @@ impl<R: Read> ByteReader<R> {
         self.record = self.place();
     }
 
-    /// Makes an error name the line of its record. A torn line causes its error only in later
-    /// lines, which are read as its rest. Only a record that `stands_alone`, outside any list, can
-    /// be an unfinished last line.
+    /// Makes an error name the line of its record. A *torn* line is one whose end is missing. The
+    /// parser takes the following lines for its continuation, so the error shows only there. Only a
+    /// record that `stands_alone`, outside any list, can be an unfinished last line.
     #[cold]
     pub(super) fn blame_record(&mut self, error: ParseError, stands_alone: bool) -> ParseError {
         let ParseError::At(place, expected) = error else {
@@ -322,7 +323,7 @@ impl<R: Read> ByteReader<R> {
     }
 
     /// Reads the escape after a backslash. `slash` is `/ ` if a slash can be escaped too, and
-    /// otherwise empty.
+    /// otherwise empty. It is a text because it goes into the error's list of escapes.
     pub(super) fn read_escape(&mut self, slash: &str) -> ParseResult<char> {
         let place = self.place();
         Ok(match self.next()? {

@@ -1,4 +1,6 @@
-//! Reads a file as a stream, into a [`PackedHistory`].
+//! Reads a file as a stream, into a [`PackedHistory`], which stores events in a compact form to
+//! save memory. A file cannot be packed if an event does not fit that form, or if its
+//! interpretation needs all records at once.
 
 use std::cell::Cell;
 use std::io::BufReader;
@@ -43,13 +45,16 @@ impl PackedHistory {
         reading: &ReadOptions,
         is_wanted: impl FnOnce(&Header) -> bool,
     ) -> Result<Option<PackedHistory>, HistoryError> {
+        // `pack` takes an `Fn`, but `is_wanted` can be called only once. The cell hands it out
+        // once.
         let is_wanted = Cell::new(Some(is_wanted));
         let is_wanted = |header: &Header| is_wanted.take().is_some_and(|it| it(header));
         let log = Log::of_files(vec![(path.to_owned(), format)]);
         match log.pack(reading, &is_wanted) {
             Ok(packed) => Ok(packed),
             Err(ReadError::Failed(error)) => Err(error),
-            // The usual reader will ask the same question.
+            // Something in the file has several possible meanings. The usual reader will ask the
+            // user about it.
             Err(ReadError::Unclear(..)) => Ok(None),
         }
     }
@@ -63,6 +68,8 @@ pub(super) struct Stream<'a> {
 }
 
 impl Stream<'_> {
+    /// Packs the contents of a file, if possible. `words` has the meanings of its field names and
+    /// outcome words.
     pub(super) fn pack(
         &self,
         contents: Contents<'_>,

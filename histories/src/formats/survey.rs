@@ -22,6 +22,7 @@ use crate::objects::is_query;
 /// The highest index of the first call in a whole Jepsen run. At most a few faults come before it.
 const FIRST_INDEX_MAX: u64 = 16;
 
+/// The maximum number of written values that a survey keeps.
 const WRITTEN_MAX: usize = 1_000;
 
 /// A summary of a file: its clients, its keys and its times.
@@ -95,15 +96,18 @@ impl Survey {
         let (mut written, mut is_whole) = (BTreeSet::new(), false);
 
         for _ in 0..records_max {
+            // The last argument would note a truncated last line, which a survey does not need.
             is_whole = !add_next_row(&mut rows, &mut parsed, &mut None)?;
             if is_whole {
                 break;
             }
 
-            // Keep one record, because only a file with records may end in a cut line.
+            // Keep one record. The reader forgives a cut last line only if it has a record already.
             let earlier = parsed.records.len().saturating_sub(1);
             parsed.records.drain(..earlier);
             if let Some(record) = parsed.records.last().filter(|it| !it.is_nemesis()) {
+                // Clients with names are numbered from `FIRST_NAMED`. They are added below, by
+                // their names.
                 numbers.extend(record.client_number().filter(|it| *it < FIRST_NAMED));
                 keys.insert(record.key.clone());
                 if written.len() < WRITTEN_MAX
@@ -131,6 +135,8 @@ impl Survey {
             is_whole,
             has_dates,
             mean_time: sum / count,
+            // A whole run begins with a low index. Without indices, it has times that count from
+            // its start.
             is_run: parsed.is_jepsens && first_index.map_or(!has_dates, |it| it <= FIRST_INDEX_MAX),
         }))
     }
@@ -167,6 +173,9 @@ impl Survey {
 
         match (overlap, has_same_client) {
             (true, false) if are_named => Kinship::Together,
+            // Two Jepsen runs that use the same processes are separate tests. Without dates, their
+            // times overlap only because each counts from its own start. With different processes,
+            // they may still be parts of one test.
             (true, true) if are_runs && !have_dates => Kinship::Apart,
             (false, true) if are_runs => Kinship::Apart,
             (false, false) if are_runs => Kinship::Alike,
@@ -191,6 +200,8 @@ impl Survey {
         let [starts, ends] = [RangeInclusive::start, RangeInclusive::end]
             .map(|bound| [*bound(&self.times), *bound(&other.times)]);
         let span = ends[0].max(ends[1]) - starts[0].min(starts[1]);
+        // If both starts are closer to 0 than the logs are long, the times count from the start of
+        // a test.
         starts.iter().all(|it| it.abs() <= span) && !self.written.is_disjoint(&other.written)
     }
 }

@@ -1,6 +1,9 @@
 //! Tables from spreadsheets and scripts: a line with the names of the columns, then one record per
-//! line. The line of names shows the separator, and lines above it get a remark. A cell is a number,
-//! a word, empty, or JSON such as `[1,2]`. Some words also mean an empty cell, such as R's `NA`.
+//! line. The line of names shows the separator, and lines above it get a *remark*: a warning that
+//! they were skipped. A cell is a number, a word, empty, or JSON such as `[1,2]`. Some words also
+//! mean an empty cell, such as R's `NA`.
+//!
+//! A *torn* row is one whose end is missing, for example because its writer was killed.
 
 mod line_ends;
 
@@ -31,13 +34,15 @@ pub(super) struct TableReader<'a> {
     /// The meaning of each column, up to the last one that has a name.
     roles: Vec<Field>,
     remarks: Remarks,
-    /// The length of the longest first cell so far.
+    /// The length of the longest first cell so far. A row with a single, longer cell is a message,
+    /// and not a torn row.
     first_cell_max: usize,
     row: csv::StringRecord,
     /// Lines that the CSV reader does not count, because they are above the first record.
     above: usize,
     /// The first unusual word that was read as nil.
     nothing: Option<String>,
+    /// True if fractions and large numbers stay numbers. Otherwise they become texts.
     keeps_numbers: bool,
 }
 
@@ -144,6 +149,10 @@ impl<'a> TableReader<'a> {
 
     /// Returns true if the row is blank, a comment, a code fence, a rule, the count of rows that
     /// databases print, or the names of another table that was appended.
+    ///
+    /// A rule is a line such as `---+---`, unless it has exactly two cells. A first cell with `#`
+    /// begins a comment if it has a space. It also does if the row has the wrong number of cells,
+    /// and no digit follows the `#`.
     fn is_decoration(&self) -> bool {
         let (first, count) = (self.row.get(0).unwrap_or_default(), self.row.len());
         let is_rule = |cell: &str| cell.bytes().all(|byte| b"-+:= ".contains(&byte));
@@ -206,6 +215,8 @@ impl<'a> TableReader<'a> {
     fn has_swallowed_rows(&self) -> bool {
         use Field::{Client, Key, Op, Type};
 
+        // A line looks like a row if it has the right number of cells, and one names a known
+        // operation.
         let is_row = |line: &str| {
             split_names(line, self.separator).count() == self.names.len()
                 && split_names(line, self.separator).any(is_known)
@@ -239,6 +250,7 @@ impl<'a> TableReader<'a> {
                 .skip(columns)
                 .any(|it| !it.trim().is_empty())
         {
+            // Two rows that have run together share one cell, so they have `2 * columns - 1` cells.
             let ends_with_text = matches!(self.roles.last(), Some(Aside | Status(_) | Unknown));
             (
                 Remark::ManyCells,
@@ -307,7 +319,7 @@ fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Optio
         return (Value::Int(number), None);
     }
     // A cell such as `1e5` is hexadecimal digits: programs and spreadsheets write an exponent with
-    // a point or a sign.
+    // a point or a sign. A whole number that does not fit 64 bits becomes a text here too.
     if !keeps_numbers
         && cell
             .bytes()

@@ -32,8 +32,8 @@ const DAY: RawTime = 86_400 * UNIT;
 /// The units that a field's name may end with, each in seconds.
 const SCALES: [(&str, f64); 4] = [("ms", 1e-3), ("us", 1e-6), ("ns", 1e-9), ("s", 1.0)];
 
-/// Returns each way to split a unit off a name, as the stem and the unit in seconds. There may be
-/// several: `durations` ends with `s` and with `ns`.
+/// Returns each way to split a unit off a normalised name, as the stem and the unit in seconds.
+/// There may be several: `durations` ends with `s` and with `ns`.
 pub(super) fn without_unit(plain: &str) -> impl Iterator<Item = (&str, f64)> {
     synonyms::words_in("unit").filter_map(move |(unit, word)| {
         let (_, scale) = SCALES.iter().find(|(known, _)| *known == unit)?;
@@ -88,6 +88,8 @@ pub(super) fn parse_time(value: &Value) -> Option<RawTime> {
                 found?.1.as_u64()
             };
             let (seconds, nanos) = (number("sec")?, number("nano").unwrap_or(0));
+            // The unit of such a time is the nanosecond, and the result is in billionths of the
+            // unit.
             Some((RawTime::from(seconds) * 1_000_000_000 + RawTime::from(nanos)) * UNIT)
         }
         _ => None,
@@ -153,6 +155,8 @@ fn split_zone(text: &str) -> Option<(&str, &str)> {
     let halves = ["AM", "PM", "am", "pm", "A.M.", "P.M.", "a.m.", "p.m."];
     let zone = halves.iter().find_map(|half| rest.strip_prefix(half));
     let zone = zone.unwrap_or(rest).trim_start();
+    // Text in upper case counts as a zone even if it is unknown, and text in lower case only if it
+    // is known.
     let is_zone = !zone.starts_with(char::is_lowercase) || zone_offset(zone).is_some();
     is_zone.then(|| (&text[..text.len() - zone.len()], zone))
 }
@@ -167,6 +171,7 @@ fn zone_offset(zone: &str) -> Option<i64> {
 /// Returns true if `begin` is large enough for a time since 1970, and `number` is a time that is
 /// not before it.
 pub(super) fn is_timestamp(begin: Option<RawTime>, number: &Value) -> bool {
+    // Any recent time since 1970 is above this, even in seconds.
     begin >= Some(100_000_000 * UNIT) && parse_time(number) >= begin
 }
 
@@ -201,7 +206,9 @@ pub(super) struct Clock {
     unclear_date: Option<String>,
     first_zone: Option<String>,
     pub(super) lacks_dates: bool,
+    /// The number of decimals that each client's times have.
     pub(super) resolution: Resolution,
+    /// The places where a client's time goes back.
     pub(super) steps: steps::ClockSteps,
     /// The time fields of the latest call with a duration.
     pub(super) latest_fields: Option<Arc<TimeFields>>,
@@ -222,6 +229,7 @@ impl Clock {
             return Ok(None);
         };
         let text = value.field("$date").unwrap_or(value).as_text();
+        // Fractions and dates both arrive as texts.
         self.has_fractions |= text.is_some();
         let Some((local, zone)) = text.and_then(split_zone) else {
             return Ok(Some(time));
@@ -253,10 +261,15 @@ impl Clock {
             return Ok(None);
         };
         // `night` is the pause around midnight. If it is long enough, the log lies within one day.
+        // It must be as long as the longest other pause, but an hour is the minimum, and six hours
+        // are always enough. Below `-DAY`, the times span more than two days, so they are not just
+        // times of day.
         let night = DAY - (times[times.len() - 1] - times[0]);
         if night >= pause.clamp(DAY / 24, DAY / 4) || night < -DAY {
             return Ok(None);
         }
+        // The longest pause must stand out clearly, to be the time between the log's end and its
+        // start.
         if pause < (2 * night).max(DAY / 24) {
             let expected = "dates with the times, because these may pass midnight";
             return Err(records[0].place.expected(expected));
@@ -306,7 +319,8 @@ impl Clock {
     }
 }
 
-/// Gives the times of all records one unit, and refuses impossible ones. Returns notes.
+/// Gives the times of all records one unit, and refuses impossible ones. Returns notes. `are_whole`
+/// is true if each record is a whole operation, rather than a single event.
 pub(super) fn settle(
     records: &mut [OpRecord],
     are_whole: bool,
@@ -323,7 +337,10 @@ pub(super) fn settle(
 
     parsed.decisions.time_scale = (zero, divisor);
     parsed.decisions.duration_scale = durations.scale;
+    // A step in the times that may come from a coarse clock, or only from the pace of the calls.
     parsed.decisions.suspected_step = durations.suspected_step;
+    // A time that was computed from a rounded duration may be off by the slack. If the file has the
+    // ends, the computed times are the starts.
     parsed.decisions.slack = match u64::try_from(durations.slack / divisor).unwrap_or(u64::MAX) {
         0 => Slack::None,
         width if durations.are_from_ends => Slack::OfBegins(width),

@@ -1,5 +1,10 @@
-//! Holds the packed events of all batches until the end of the file, because their order and their
-//! processes depend on the whole file.
+//! Holds the events of a long file until its end, because their order and their processes depend on
+//! the whole file. The parent module reads the file in batches of records, and adds the events of
+//! each batch here in a *packed*, or compact, form.
+//!
+//! The *outline* is the rest of the history: its header, notes and faults. A *session* is a
+//! sequence of one client's operations that becomes one process. As in the parent module, `None`
+//! means that the file must be read again without batches, with all records in memory.
 
 use crate::formats::calls::{self, CallSpan};
 use crate::formats::fields::{FIRST_NAMED, OpRecord, RecordPart, RecordSet};
@@ -16,7 +21,8 @@ const NEMESIS: u32 = u32::MAX;
 #[derive(Default)]
 pub(super) struct PendingEvents {
     /// The events, in the order of the file. A record of a whole operation has two events. Any
-    /// other event has its client as its process, minus [`FIRST_NAMED`] for a named client.
+    /// other event has its client as its process. Clients that the file calls by a name rather than
+    /// a number are numbered from [`FIRST_NAMED`], which is subtracted here.
     events: Vec<PackedEvent>,
     has_numbered_client: bool,
     has_named_client: bool,
@@ -37,6 +43,8 @@ impl PendingEvents {
         packer.sources_mut().push(source);
         let mut event = import::to_event(record);
         event.index = self.events.len() as u64;
+        // The fault itself goes into the outline. A placeholder keeps its position among the
+        // events.
         let mut placeholder = packer.pack_fault(event, source);
         placeholder.process = NEMESIS;
         self.events.push(placeholder);
@@ -44,6 +52,8 @@ impl PendingEvents {
 
     /// Packs a client's record. Returns `None` if it does not fit the packed form.
     pub(super) fn add(&mut self, record: &OpRecord, packer: &mut Packer) -> Option<()> {
+        // Only whole operations can lack a client. Their processes are assigned later, from
+        // `calls`.
         let client = record.client_number().unwrap_or(0);
         self.has_numbered_client |= client < FIRST_NAMED;
         self.has_named_client |= client >= FIRST_NAMED;
@@ -78,7 +88,8 @@ impl PendingEvents {
     /// Puts the events in order, and makes them the history of `packer`.
     pub(super) fn put_in_order(self, parsed: &RecordSet, packer: &mut Packer) -> Option<()> {
         // Named clients get small numbers, which may clash with numbered clients. Give up on a file
-        // with both.
+        // with both. `first` is the number that was subtracted from each client. `parsed.clients`
+        // holds the names of clients, so it is empty if all are numbered.
         let first = match (
             self.has_numbered_client,
             self.has_named_client,
@@ -116,7 +127,7 @@ impl PendingEvents {
             lacks_times: self.lacks_times,
         };
         let mut arrangement = log.arrange(&parsed.evidence(), &mut packer.outline);
-        // A clock that jumps back needs the whole file.
+        // A clock that jumps back is handled only with the full records, which packing has dropped.
         if arrangement.step_back.is_some() {
             return None;
         }
@@ -162,6 +173,7 @@ impl PendingEvents {
         parsed: &RecordSet,
         packer: &mut Packer,
     ) -> Option<SessionMap> {
+        // Sort the calls, and find out whether the clock is too coarse to order many of them.
         let is_coarse = order::note_coarseness(&mut self.calls, &mut packer.outline);
         self.handle_repeats(is_coarse, parsed, packer)?;
 
@@ -181,7 +193,8 @@ impl PendingEvents {
         [self.events[first], self.events[first + 1]]
     }
 
-    /// Drops the calls that repeat an earlier line, or asks about them.
+    /// Drops the calls that repeat an earlier line, if the user has said so. If the user has not
+    /// decided, adds a question to the history.
     fn handle_repeats(
         &mut self,
         is_coarse: bool,
@@ -198,7 +211,8 @@ impl PendingEvents {
             return Some(());
         };
 
-        // Packed calls have lost their ids, which may tell them apart.
+        // `parsed.request` is set if the file has a field with the ids of requests. Packed calls
+        // have lost their ids, which may tell them apart.
         if parsed.request.is_some() {
             return None;
         }
@@ -216,6 +230,8 @@ impl PendingEvents {
             let f = packer.function_of(&self.events_of(call)[0]);
             import::is_common_repeat(f, call, parsed.decisions.slack)
         };
+        // With a coarse clock, two real calls can easily have equal lines. The same holds for the
+        // kinds of call that `is_common_repeat` accepts.
         let is_harmless = is_coarse || repeats.iter().all(is_common);
         let line = packer.sources_mut().of_event(first.place).line;
         let line = packer.outline.files.describe(line as usize);

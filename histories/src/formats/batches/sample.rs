@@ -1,5 +1,9 @@
-//! Keeps a random sample of operations from all over a long file, to find the patterns of its
-//! ignored fields. A field may look harmless in every batch, and still differ between batches.
+//! Keeps a random sample of operations from all over a long file, which is read in batches of
+//! records.
+//!
+//! The sample serves to examine the *ignored fields*, to which the import gave no meaning. If such
+//! a field behaves like a key or a condition, the user gets a *question* about it. A field may look
+//! harmless in every batch, and still differ between batches.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
@@ -39,6 +43,7 @@ impl Sample {
                 .hash_one(self.operations)
                 .trailing_zeros();
             if is_remarkable && self.whole_records < WHOLE_RECORDS_MAX {
+                // An operation has up to two records: its invocation and its completion.
                 self.whole_records += 2;
                 rank = u32::MAX;
             }
@@ -62,6 +67,7 @@ impl Sample {
     pub(super) fn into_pairs(self, decisions: &Decisions) -> PairedRecords {
         let mut records = Vec::from_iter(self.records.into_iter().map(|(_, record)| record));
         records.sort_by_cached_key(|record| (record.place.line, record.place.column));
+        // `are_whole`: each record is a whole operation. `has_made_up`: the file names no clients.
         PairedRecords {
             begins: find_begins(&records),
             records,

@@ -38,6 +38,7 @@ pub(super) fn read_text(source: impl BufRead) -> ParseResult<Transactions> {
             else {
                 return Err(lines.expected_at(rest, "a transaction such as [x:=1 y==2 z==?]"));
             };
+            // `open` is the rest of the line if the transaction has a `!`, and so did not commit.
             let open = after.strip_prefix('!');
             all.begin(session, open.is_none(), Some(lines.number));
             for event in events.split_ascii_whitespace() {

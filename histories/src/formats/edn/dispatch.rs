@@ -31,12 +31,15 @@ impl<R: Read> EdnReader<R> {
             return Ok(Value::Text(format!("#\"{}\"", self.read_pattern()?)));
         }
         if self.source.eat(b'<')? {
+            // The value is still returned. The reader of the field decides whether an invalid value
+            // is an error.
             self.set_invalid(place, || NO_CONTENT.to_owned());
             return Ok(Value::Text(format!("#<{}>", self.read_unreadable()?)));
         }
 
         let tag = self.read_token(place)?.to_owned();
         if let Some(name) = tag.strip_prefix('#') {
+            // With `keeps_numbers`, `##Inf` and `##NaN` are numbers, like fractions.
             if self.keeps_numbers
                 && let Some(number) = Value::number(&name.replace("Inf", "Infinity"))
             {

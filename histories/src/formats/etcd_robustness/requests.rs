@@ -1,5 +1,6 @@
-//! Translates etcd's requests and responses. A field of a response that the file lacks is left out,
-//! because older versions did not record it.
+//! Translates the requests and responses that etcd's robustness tests record in `operations.json`.
+//! The parent module calls this for each operation. A field of a response that the file lacks is
+//! left out, because older versions did not record it.
 
 use std::collections::BTreeMap;
 
@@ -71,6 +72,7 @@ impl EtcdOperation {
         let argument = Value::Map(self.argument);
         let (kind, answer) = match self.answer {
             Some(answer) => (Kind::Ok, Value::Map(answer)),
+            // As in Jepsen, a completion with an unknown outcome repeats the argument.
             None => (Kind::Info, argument.clone()),
         };
         let mut record = OpRecord {
@@ -227,6 +229,7 @@ fn parse_response(f: &str, output: &Value) -> Parsed<Fields> {
     }
 
     let mut answer = Fields::new();
+    // A response that is marked `Persisted` has no results. Only its `PersistedRevision` is known.
     let is_persisted = field(output, "Persisted").is_some();
     let revision = int_field(
         output,
@@ -270,7 +273,8 @@ fn parse_response(f: &str, output: &Value) -> Parsed<Fields> {
     Ok(answer)
 }
 
-/// Parses an error that etcd's tests record as certain. These come from its package `mvcc`.
+/// Parses an error by which etcd has certainly refused a request, so that the request had no
+/// effect. These come from its package `mvcc`.
 fn parse_refusal(error: &str) -> Parsed<Fields> {
     let reason = match error {
         _ if error.ends_with("has been compacted") => "compacted",

@@ -42,7 +42,8 @@ impl EtcdOperation {
             None => return false,
         };
 
-        // A put is skipped if its lease is gone.
+        // A put is skipped if its lease is gone. So only a put without a lease, or a delete that
+        // found a key, proves a write.
         let mut puts = list(self.argument.get(branch))
             .iter()
             .filter_map(|step| step.field("put"));
@@ -134,6 +135,8 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
         for put in operation.puts_mut() {
             match made_by.get(&write_of(put.get("key"), put.get("value"))) {
                 Some(revisions) => possible.extend(revisions),
+                // Reads of empty values are not in `made_by`, so an empty value may have been read.
+                // Keep it.
                 None if put.get("value") == Some(&"".into()) => {}
                 // Give all unread values one stand-in, because the search treats equal operations
                 // as one.
@@ -147,6 +150,8 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
 
 /// Returns the revisions that must have been made, but that no response attributes to a write.
 fn free_revisions(operations: &[EtcdOperation], seen: &BTreeSet<i64>) -> BTreeSet<i64> {
+    // A request may name a revision in `at`. If it was answered, the store may have reached that
+    // revision.
     let asked = operations.iter().filter(|it| it.answer.is_some());
     let asked = asked.filter_map(|it| number(it.argument.get("at")));
     let answered = operations.iter().filter_map(EtcdOperation::revision);
@@ -177,6 +182,8 @@ pub(super) fn split_off_snapshots(operations: &mut [EtcdOperation]) -> Vec<EtcdO
             .extract_if(.., |name, _| name != "revision")
             .collect();
 
+        // The snapshot takes effect while the old revision was current, which may be long before
+        // the read.
         let call = progress.time_before(at).min(read.call);
         snapshots.push(EtcdOperation {
             f: "snapshot",

@@ -17,6 +17,7 @@ pub(super) fn fill_balances(records: &mut [OpRecord]) {
         return;
     }
 
+    // A read that has no response yet.
     let is_open = |it: &&mut OpRecord| it.f == "read" && it.value.is_none() && it.answer.is_none();
     for record in records.iter_mut().filter(is_open) {
         let mut balances = BTreeMap::new();

@@ -1,5 +1,8 @@
 //! Tells apart the clients of a history that has several files. A name that recurs in another file
 //! is another client, unless it resumes after the first has stopped, as in a rotated log.
+//!
+//! By now, each name has been turned into a number. `own` is that number for a record, or `None` if
+//! the record names no client. The maps use it as their key.
 
 use std::path::Path;
 
@@ -49,7 +52,8 @@ impl FileClients {
         if self.has_several_files()
             && let Some(client) = record.client_number()
         {
-            // Go's `omitempty` leaves out the times of a log's first tick.
+            // A missing time counts as 0, because Go's `omitempty` leaves out a time of 0, as in a
+            // log's first tick.
             let time = record.begin.or(record.end).unwrap_or(0);
             let latest = self.latest.entry(client).or_insert(time);
             *latest = time.max(*latest);
@@ -77,6 +81,8 @@ impl RecordSet {
         // A record without a client continues an earlier file only if it is a completion.
         let may_resume = own.is_some() || record.part == RecordPart::End;
         let resumed = self.file_clients.resumed(own, time).filter(|_| may_resume);
+        // The name of a new client, or `None` if the record needs no new name: its client resumes
+        // an earlier client, or is the first with its name.
         let name = match own {
             _ if resumed.is_some() => None,
             None => Some(path.clone()),
@@ -88,6 +94,7 @@ impl RecordSet {
             }
         };
 
+        // The newly named client, or else the resumed client, or else the record's own.
         let client = name.map(|it| self.number_of_client(it)).or(resumed).or(own);
         if resumed.is_none() {
             let namesakes = self.file_clients.namesakes.entry(own).or_default();

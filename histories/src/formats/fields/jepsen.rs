@@ -27,9 +27,9 @@ pub(super) fn is_completion(row: &RawRow, names: &[String]) -> bool {
         && field(row, names, "value").is_some()
 }
 
-/// Returns true if a key of a completion belongs to the suite, although its name has a meaning in
-/// other files. In Jepsen, `:value` has the whole response, and the position in the file gives the
-/// order.
+/// Returns true if a field of a completion belongs to the *suite*, the Jepsen test that wrote the
+/// file, although its name has a meaning in other files. In Jepsen, `:value` has the whole
+/// response, and the position in the file gives the order.
 pub(super) fn is_suites_own(name: &str, role: Field) -> bool {
     use Field::{Amount, Args, Content, Input, Item, New, Old, Parts, Result, Start};
     let holds_answer = matches!(

@@ -1,9 +1,11 @@
 //! Extracts the keys that a file has packed into its values, as *tuples*.
 //!
 //! With several keys, Jepsen writes values as `[key value]`, a cas as `[key [old new]]` or
-//! `[key old new]`, and a transaction as `[key transaction]`; nothing marks them. Values are read
-//! like that if every operation begins with a key, and one operation shows that the pairs are not the
-//! written values.
+//! `[key old new]`, and a transaction as `[key transaction]`; nothing marks them. A pair could also
+//! be a plain value. So values are split only if every operation has a pair, and some operation
+//! makes no sense otherwise, such as a read that is invoked with `[1 nil]`.
+//!
+//! A record is an invocation (`Begin`), a completion (`End`), or both (`Whole`).
 
 use super::RecordPart::{Begin, End, Whole};
 use super::{OpRecord, is_transaction, micro_name};
@@ -27,6 +29,8 @@ pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: 
     if record.is_nemesis() {
         return true;
     }
+    // There is nothing to split if the call already has a key, or the value is no tuple. Only a
+    // completion may lack a tuple.
     if record.part != End && record.key.is_some() || tuple_value(record).is_none() {
         return record.part == End;
     }
@@ -52,7 +56,8 @@ pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: 
     true
 }
 
-/// Gives each key its own registers: `x` becomes `[key x]`. All transactions are checked together.
+/// Gives each key its own registers: `x` becomes `[key x]`. The checker takes all transactions
+/// together rather than key by key, so the `x` of one key must differ from the `x` of another.
 fn qualify_registers(steps: &mut Value, key: &Value) {
     let Value::List(steps) = steps else {
         return;
@@ -99,7 +104,9 @@ fn holds_steps(call: &OpRecord) -> bool {
 /// Returns true if the value of a call makes no sense unless it contains a key.
 fn shows_key(call: &OpRecord) -> bool {
     match call.value.as_ref().and_then(Value::as_list) {
+        // `[key nil]` is a read's argument: a read takes no value, so the first part must be a key.
         Some([_, Value::Null]) => call.part == Begin || call.f == "read" && call.answer.is_some(),
+        // `[key old new]`: a cas takes only two values.
         Some([_, _, _]) => call.part == Whole,
         _ => holds_steps(call),
     }
@@ -116,6 +123,8 @@ fn tuple_value(record: &OpRecord) -> Option<&Value> {
         [_, both @ Value::List(old_new)] if is_cas => (old_new.len() == 2).then_some(both),
         [_, _] if is_cas => None,
         [_, value] => Some(value),
+        // `[key old new]` has no single second part. `old` stands in for it, and `split_tuple`
+        // keeps both.
         [_, old, _] if record.f == "cas" => Some(old),
         _ => None,
     }

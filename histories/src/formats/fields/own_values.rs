@@ -8,7 +8,8 @@ use super::{Field, OpRecord, RecordPart, fill_extras};
 use crate::Value;
 use crate::formats::own_operations::{self, OwnOperations};
 
-/// Fills in the key, the argument and the response of a record, and masks its name.
+/// Fills in the key, the argument and the response of a record. Also *masks* its name with the
+/// prefix `own:`, so that later passes do not take it for a built-in operation.
 pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &OwnOperations) {
     if !record.f.is_empty() {
         record.f = own_operations::mask(&record.f);
@@ -20,13 +21,15 @@ pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &O
     let answer = fields.take(Field::Result);
     (record.value, record.answer) = match record.part {
         RecordPart::Begin => (value, None),
+        // A completion carries its response in `value`, as in Jepsen.
         RecordPart::End => (answer.or(value), None),
         RecordPart::Whole => (value, answer.or_else(|| fields.take(Field::Value))),
     };
     fill_extras(record, fields);
 }
 
-/// Returns true if the record has NaN as the argument of an operation that takes none.
+/// Returns true if the record has NaN as the argument of an operation that takes none. That shows
+/// that the file writes NaN for an empty cell, as the export of a data frame does.
 pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> bool {
     let is_argument = record.part == RecordPart::Begin || record.answer.is_some();
     is_argument
@@ -43,6 +46,8 @@ impl RowFields<'_> {
                 .extract_if(.., |it| parameters.iter().any(|name| *name == it.name));
             let named: BTreeMap<String, Value> =
                 named.map(|it| (it.name.into_owned(), it.value)).collect();
+            // In a completion, these fields only repeat the argument. Go on to look for the
+            // response.
             if part != RecordPart::End {
                 return Some(Value::Map(named));
             }
@@ -66,7 +71,9 @@ impl RowFields<'_> {
             return true;
         };
         if parameters.iter().any(|name| *name == value.name) {
-            // A field `value` for a parameter `value` is the whole argument, or one part of it.
+            // A parameter is itself called `value`. With one parameter, or if the field holds a map
+            // of all parameters, the field is the whole argument. Otherwise it is one part of the
+            // argument.
             let has_all = |fields: &BTreeMap<String, Value>| {
                 parameters.iter().all(|it| fields.contains_key(it))
             };

@@ -18,7 +18,8 @@ use crate::objects::ArgumentChange::{IfAbsent, Same, Times};
 use crate::objects::{self, is_known};
 use crate::synonyms;
 
-/// The fields of a row, with their roles. Fields that no step takes end up as ignored fields.
+/// The fields of a row, with their roles. A *role* is the meaning of a field, such as key or
+/// client. Fields that no step takes end up as ignored fields.
 #[derive(Debug, Default)]
 pub(super) struct RowFields<'a> {
     /// The fields. A taken field stays in its place, without a name and as [`Field::Aside`].
@@ -86,6 +87,9 @@ impl<'a> RowFields<'a> {
         let is_declared = |name: &str| self.meanings.is_some_and(|it| it.field(name).is_some());
         // Lookups find the first field of a role, so insert this one before those that it outranks.
         let gives_way = |it: &RowField| {
+            // A field that the user has declared outranks all others, and one with Jepsen's name
+            // outranks the undeclared. Any field outranks one that is nil. Unknown fields and the
+            // parts of a key are all used, so they keep their order.
             let is_outranked = || !is_declared(&it.name) && (is_jepsens || is_declared(&name));
             let is_one_of_many = matches!(role, Field::Unknown | Field::KeyPart);
             it.role == role && (it.value == Value::Null || !is_one_of_many && is_outranked())
@@ -125,7 +129,8 @@ impl<'a> RowFields<'a> {
     }
 
     /// Treats a `timestamp` as the start if a later `responseTime` accompanies it, and that as the
-    /// end.
+    /// end. By its name, `responseTime` has the role of a duration, but its value may turn out to
+    /// be a point in time.
     pub(super) fn detect_times(&mut self) {
         let value = |role| Some(&self.get(role)?.value);
         if let Some(end) = value(Field::Duration)
@@ -206,6 +211,7 @@ impl<'a> RowFields<'a> {
         }
 
         let left = self.fields.drain(..).filter(counts);
+        // A known field that is nil says nothing. An unknown field is kept even then.
         let left = left.filter(|it| it.role == Field::Unknown || it.value != Value::Null);
         left.map(|it| (it.name.into_owned(), it.value)).collect()
     }
@@ -260,6 +266,7 @@ impl<'a> RowFields<'a> {
         let is_named = f.is_some();
         // The input, the content or the value may be an object with the operation's parts.
         for role in [Field::Input, Field::Content, Field::Value] {
+            // Once the operation has a name, an object in `value` is just the value that it writes.
             if is_named && role == Field::Value || !self.may_have(role) {
                 continue;
             }
@@ -315,6 +322,7 @@ impl<'a> RowFields<'a> {
             field.role == Field::Unknown
                 && field.value.as_text() == Some("*")
                 && synonyms::normalize(&field.name).ends_with("ifnonematch")
+                // Leave the field alone if the user has said what it means.
                 && self.meanings.is_none_or(|it| !it.explains(&field.name))
         };
         let Some(at) = self.fields.iter().position(is_condition) else {
@@ -361,6 +369,8 @@ impl<'a> RowFields<'a> {
             value = Some(steps);
         }
         match self.take(Field::Args) {
+            // These are plain arguments, not the steps of a transaction. `are_micros` would accept
+            // an empty list.
             Some(Value::List(all)) if all.is_empty() || !are_micros(&all) => {
                 let (key, rest) = split_arguments(f, all);
                 if let Some(key) = key.filter(|_| !self.has(Field::Key)) {
@@ -509,6 +519,8 @@ fn split_arguments(f: &str, mut all: Vec<Value>) -> (Option<Value>, Value) {
     // The first argument is the key if there are more arguments than `f` takes, or if a pair
     // follows it.
     let has_pair = takes == 2 && all.len() == 2 && matches!(all[1], Value::List(_));
+    // A change that usually takes no argument may still have a key and a value, such as an
+    // increment with its amount.
     let has_more = takes == 0 && all.len() == 2 && !objects::is_query(f);
     let has_key = all.len() == takes + 1 || has_pair || has_more;
     let key = has_key.then(|| all.remove(0));
@@ -580,9 +592,13 @@ pub(super) fn generalize(record: &mut OpRecord) {
     };
     record.f = name.to_owned();
     record.value = match (argument, record.value.take()) {
+        // `Times` multiplies the argument. A completion holds the response instead, which stays as
+        // it is.
         (Times(_), value) if record.part == RecordPart::End => value,
         (Times(by), Some(Value::Int(number))) => Some(number.saturating_mul(by).into()),
         (Times(by), _) => Some(by.into()),
+        // `IfAbsent` becomes a cas from nil: `[nil value]`. A boolean or a list is left alone,
+        // because it may be the response, or such a pair already.
         (Same, value) | (IfAbsent, value @ Some(Value::Bool(_) | Value::List(_))) => value,
         (IfAbsent, value) => Some(Value::List(vec![Value::Null, value.unwrap_or_default()])),
     };

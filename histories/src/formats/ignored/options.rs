@@ -1,5 +1,6 @@
-//! Recognises *options*: ignored fields whose names show that they change what an operation does,
-//! such as `if_match`, `permits` or `ttl`.
+//! Recognises *options*: fields that the import has given no meaning, but whose names show that
+//! they change what an operation does, such as `if_match`, `permits` or `ttl`. The module
+//! `questions` asks the user about them.
 //!
 //! No pattern in its values makes such a field harmless. Checkers do not know these options, so a
 //! verdict that may depend on one becomes unknown until the user has explained the field.
@@ -64,12 +65,16 @@ impl<'a> OptionContext<'a> {
     pub(super) fn new(ops: &'a [CompletedOp<'a>], parsed: &RecordSet) -> Self {
         let first_time = ops.first().map_or(0, |op| op.span[0]);
         let mut ticks_per_second = times::epoch_ticks_per_second(first_time as f64);
+        // Jepsen counts nanoseconds. A time with a fraction is kept in billionths of its unit,
+        // which is taken to be a second.
         if parsed.is_jepsens || parsed.clock.has_fractions() {
             ticks_per_second = Some(1e9);
         }
         OptionContext {
             ops,
             ticks_per_second,
+            // `op.begin` is the operation's first record, and the second `begin` is that record's
+            // time.
             has_times: ops.iter().all(|op| op.begin.begin.is_some()),
             has_own_operations: parsed.words.meanings.own_operations.is_some(),
         }
@@ -143,6 +148,8 @@ impl<'a> OptionField<'a> {
         // A number of permits means nothing to a plain lock, so trying it settles nothing.
         let is_open_ended = tried.is_empty() || self.kind == Permits;
         let answers = [field_answer(name, "none")].into_iter().chain(tried);
+        // The question matters only for this verdict. It is open-ended if the answers that can be
+        // tried do not cover all possible meanings.
         Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 
@@ -150,13 +157,17 @@ impl<'a> OptionField<'a> {
     /// false.
     fn may_change(&self, is_valid: bool, file: &OptionContext) -> bool {
         match self.kind {
+            // A condition only forbids more, so it cannot excuse a violation.
             Condition => is_valid,
             Filter | DryRun | Permits => true,
+            // Equal priorities change no order. Equal delays may still explain a take that found
+            // nothing.
             Scheduling => self.column.values.len() > 1 || !is_valid && self.is_delay(),
             LockMode | Expiry if file.has_own_operations => true,
             LockMode | WeakRead => !is_valid,
             Expiry if is_valid => self.is_read_after_expiry(file),
             Expiry => {
+                // A miss is a read that found nothing.
                 let can_be_seen = file.ops.iter().any(|op| op.is_miss() || sees_expiry(op));
                 can_be_seen && self.may_have_expired(file)
             }
@@ -276,6 +287,7 @@ pub(in crate::formats) fn expiry_question(
     }
 
     let topic = "when keys expired, which is not checked; a model can allow for that (--model)";
+    // `false`: the question matters only if the verdict is invalid.
     Some(Question::without_answers(topic, false))
 }
 
@@ -306,6 +318,8 @@ fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
     if column.values.iter().any(is_shared) {
         kinds.push(LockMode);
     }
+    // A holder is a field such as `flags` or `headers`, whose values may name options:
+    // `"flags":"NX"`.
     if is_named("holder") {
         let holds = |list| column.values.iter().any(|value| holds_name(list, value));
         let held = lists.into_iter().filter(|(list, _)| holds(list));
@@ -325,6 +339,8 @@ fn is_label(kind: OptionKind, parts: &[String], column: &Column, file: &OptionCo
         _ => false,
     };
     let mut cells = column.cells.iter();
+    // Look for the field on an operation to which the option cannot apply, such as a condition on a
+    // read.
     cells.any(|(at, value)| !applies_to(kind, &file.ops[*at]) && !is_off(value) && is_vague(value))
 }
 
@@ -334,6 +350,7 @@ fn has_name(list: &str, name: &str) -> bool {
     let is_listed = |name: &str| synonyms::means("option", list, name);
     is_listed(name)
         || name.strip_prefix('x').is_some_and(is_listed)
+        // A number of permits is not a time, so it has no unit.
         || list != "permits" && times::without_unit(name).any(|(stem, _)| is_listed(stem))
 }
 

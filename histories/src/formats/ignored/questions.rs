@@ -1,5 +1,8 @@
-//! Questions about ignored fields that may change the verdict. Such a field may be a part of the key,
-//! an amount, a condition, an expiry, or a sign that the call never happened.
+//! Questions about ignored fields that may change the verdict. Such a field may be a part of the
+//! key, an amount, a condition, an expiry, or a sign that the call never happened.
+//!
+//! An `Answer` is a reply that the user can give to a question. In the name of a field, as in
+//! `delete.answer`, "answer" means the response of the system instead.
 //!
 //! Each meaning gives a way to read the file, which can then be checked. If all ways give the same
 //! verdict, the field does not matter.
@@ -30,6 +33,7 @@ const NAMED_MAX: usize = 2;
 struct FileFacts<'a> {
     written: HashSet<&'a Value>,
     has_keys: bool,
+    /// True if some read found nothing.
     has_misses: bool,
     /// True if the file is in Jepsen's terms, where `:ok` says that a call took effect.
     is_jepsens: bool,
@@ -51,6 +55,9 @@ impl<'a> FieldProfile<'a> {
     /// Returns the meanings that may change this verdict; `None` if there are none.
     fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<OpenField<'a>> {
         let column = self.column;
+        // A `Label` has one value for each kind of operation. A `Descriptive` field behaves like an
+        // id, a clock or a property of the client or key. Any other is `Unexplained`. For a
+        // response and a valid verdict, a single value counts as a label.
         let pattern = self.pattern(self.is_answer() && is_valid);
         let is_option = self.may_be_option(pattern);
         let may_be_result = self.may_be_result();
@@ -98,8 +105,8 @@ impl<'a> FieldProfile<'a> {
         answers
     }
 
-    /// Returns true if the field may have forbidden an update. Jepsen's suites also pass modes, and
-    /// keys that every call has; those are not conditions.
+    /// Returns true if the field may have forbidden an update. Jepsen's suites, which are its tests
+    /// for single systems, also pass modes, and keys that every call has; those are not conditions.
     fn may_be_condition(&self, file: &FileFacts) -> bool {
         let is_suites_own = self.is_everywhere || self.is_on_queries || self.is_mode();
         self.is_on_updates && !(file.is_jepsens && is_suites_own)
@@ -127,6 +134,7 @@ impl<'a> FieldProfile<'a> {
         let values: BTreeSet<&Value> = updates.map(|(_, value)| value).collect();
         let mut values: Vec<String> = values.iter().map(|value| value.to_text()).collect();
         if values.len() > VALUES_MAX && !self.is_on_queries {
+            // `*` stands for any value.
             values = vec!["*".to_owned()];
         }
 
@@ -136,6 +144,7 @@ impl<'a> FieldProfile<'a> {
             .collect()
     }
 
+    /// Returns true if the field is a part of the system's response.
     fn is_answer(&self) -> bool {
         self.column.name.contains("answer")
     }
@@ -149,7 +158,8 @@ impl<'a> FieldProfile<'a> {
     /// Returns true if the field has a pattern, but looks like an option of some operations:
     /// `shared: true`, `ttl: 9`.
     fn may_be_option(&self, pattern: FieldPattern) -> bool {
-        // A deadline grows with time, and so may a priority.
+        // A deadline grows with time, and so may a priority. `is_later` accepts a value that is
+        // after the operation's start, or so large that it is probably a time since 1970.
         let is_later = |(op, it): (&CompletedOp, _)| {
             parse_time(it).map(|it| it / UNIT) > Some(op.span[0].min(100_000_000))
         };
@@ -158,6 +168,8 @@ impl<'a> FieldProfile<'a> {
         let is_flag = self.is_on_updates != self.is_on_queries && self.column.all(is_true);
         let is_number = |it: &Value| parse_time(it).is_some_and(|number| number != 0);
         let is_limit = !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
+        // An option is a flag that only reads or only updates have, or a number that no read has.
+        // It must be constant, or else change like a deadline.
         (is_flag || is_limit && self.column.all(is_number))
             && (pattern == Label || pattern == Descriptive && !self.is_answer() && is_deadline())
     }
@@ -178,6 +190,8 @@ impl<'a> FieldProfile<'a> {
             Label => false,
             Unexplained => !(file.is_jepsens && is_valid),
             // A tenant has several clients; another name for the client is not a part of the key.
+            // `constant_in` returns the number of clients or keys, if the field has one value for
+            // each of them.
             Descriptive if file.has_keys => {
                 self.constant_in(|it| it.client) != Some(column.values.len())
                     && self.constant_in(|it| &it.key).is_none()
@@ -208,6 +222,7 @@ impl<'a> FieldProfile<'a> {
     fn may_be_amount(&self, pattern: FieldPattern) -> bool {
         let lacks_amount = |(op, _): (&CompletedOp, _)| {
             let value = op.begin.value.as_ref().unwrap_or(&Value::Null);
+            // A counter's operations include `add-and-get` and `get-and-add`.
             let is_sum = is_count(&op.begin.f) || op.begin.f.contains("-and-");
             is_sum && matches!(value, Value::Null | Value::Int(-1 | 1))
         };
@@ -269,6 +284,8 @@ impl<'a> FieldProfile<'a> {
         let has_many = values.len() > VALUES_MAX;
         let is_tried = |it: &&&Value| may_refuse && !has_many && !is_no(it);
         let each = values.iter().filter(is_tried).map(|it| it.to_text());
+        // Try `*`, any value, if there are too many values to try singly. Also try it if only reads
+        // have the field, and it has several values.
         let tries_any = may_refuse && has_many || !self.is_on_updates && values.len() > 1;
         let all = each.chain(tries_any.then(|| "*".to_owned()));
         all.map(|it| self.outcome_answer(&it, Kind::Info)).collect()
@@ -420,5 +437,6 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> Question 
         .map(|field| field.column.describe());
     let names = described.collect::<Vec<_>>().join(", ");
     let topic = format!("the meaning of {names} (none: it changes nothing; {hint})");
+    // The question matters only for this verdict. `false`: its answers cover all meanings.
     Question::new(topic, answers).limited_to(is_valid, false)
 }

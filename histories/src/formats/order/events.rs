@@ -86,7 +86,9 @@ impl Arrangement {
 }
 
 impl EventLog<'_> {
-    /// Decides the order of the events, and adds questions if the log leaves it open.
+    /// Decides the order of the events, and adds questions if the log leaves it open. `evidence` is
+    /// what is known about the order apart from the times, such as the order that the user has
+    /// `declared` with `--order`.
     pub(in crate::formats) fn arrange(
         &self,
         evidence: &Evidence,
@@ -114,6 +116,8 @@ impl EventLog<'_> {
         if self.lacks_times || times.clone().all(|time| time == 0) {
             if evidence.has_several_files {
                 let topic = "whether each file began after the one before: they have no times";
+                // This question and the next matter only for an invalid verdict (`false`), and may
+                // have answers that cannot be tried (`true`).
                 history.ask(Question::new(topic, [BY_LINES]).limited_to(false, true));
             } else if !times.filter(|time| *time > 0).is_sorted() {
                 let topic = "whether the order of the lines is real: some have no time, and other times go back";
@@ -141,13 +145,16 @@ impl EventLog<'_> {
                 .sort_unstable_by_key(|at| ((self.mark_at)(*at as usize).time, *at));
         }
 
-        // Without ties, sorting by time is enough. With ties, it is the cheapest guess.
+        // A *tie* is a start and another client's end with the same time. Without ties, sorting by
+        // time gives the only order. With ties, it gives one possible order.
         let has_ties = step_back.is_some()
             || self.has_ties(&arrangement.positions)
             || evidence.has_mixed_resolutions();
         if !has_ties {
             return arrangement;
         }
+        // If the caller accepts a guess, keep that order, and note in `open_order` that it is not
+        // proved.
         if step_back.is_none() && evidence.ties() == Ties::Guessed {
             history.open_order.is_guessed = true;
         } else if let Some(arranged) = self.arrange_as_calls(evidence, history) {
@@ -159,6 +166,8 @@ impl EventLog<'_> {
             let topic = "whether events with equal times happened in the order of their lines (file), \
                                  or may have had any order (time)";
             let question = Question::new(topic, [BY_LINES, BY_TIMES]);
+            // Store the question twice: with its answers as flags for reports, and in its typed
+            // form.
             history.open_order.doubt_about_lines = Some((&question).into());
             history.open_order.about_lines = Some(question);
         }
@@ -204,6 +213,8 @@ impl EventLog<'_> {
         let (mut latest, mut before_last_line) = (0, FxHashMap::default());
         self.marks().filter(|it| it.client.is_some()).all(|it| {
             latest = it.time.max(latest);
+            // The client's time must not be before any time that the file had at the client's
+            // previous line.
             before_last_line.insert(it.client, latest) <= Some(it.time)
         })
     }
@@ -298,6 +309,8 @@ impl EventLog<'_> {
                     end: None,
                     client,
                     outcome: Kind::Info,
+                    // `order_calls` sets these two fields for calls that begin in the tick in which
+                    // the previous call has ended.
                     takes_turn: false,
                     turn_rank: 0,
                     place,

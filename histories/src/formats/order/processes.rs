@@ -1,5 +1,8 @@
 //! Splits clients into processes. A process has one call open at a time, and none after an unknown
 //! outcome, since that call may take effect at any later time.
+//!
+//! A *client* is a name in the file. A *session* is its calls up to an unknown outcome. A session
+//! needs several processes if its calls may overlap.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -14,9 +17,11 @@ pub(in crate::formats) type SessionMap = BTreeMap<u64, u64>;
 
 /// The processes of one session of a client. It has several if its calls may overlap.
 struct Session {
+    /// The session's first process.
     first: u64,
     /// The end of the session's latest call, and that call's process.
     latest: (u64, u64),
+    /// The same for the session's other processes, with the earliest end first.
     others: BinaryHeap<Reverse<(u64, u64)>>,
 }
 
@@ -24,6 +29,8 @@ impl Session {
     /// Takes a process that is idle when the call begins.
     fn take_idle(&mut self, call: &CallSpan) -> Option<u64> {
         let (end, process) = self.latest;
+        // With `takes_turn`, the call is known to follow the previous one, although their times are
+        // equal.
         if end < call.begin || end == call.begin && call.takes_turn {
             return Some(process);
         }
@@ -63,6 +70,7 @@ pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMa
 
         let latest = (call.end.unwrap_or(call.begin), process);
         match sessions.entry(client).or_default() {
+            // The call has an unknown outcome, or no end.
             session if call.is_open() => *session = None,
             Some(session) => session.latest = latest,
             session => {
@@ -82,6 +90,8 @@ pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMa
 
 /// Gives each call without a client the lowest process that is idle.
 fn assign_unnamed(calls: &mut [CallSpan]) {
+    // Either all calls of a file have a client or none has, so these numbers cannot clash with
+    // clients.
     let (mut idle, mut busy, mut next) = (BinaryHeap::new(), BinaryHeap::new(), 0);
     for call in calls.iter_mut().filter(|it| it.client.is_none()) {
         while let Some(&Reverse((end, process))) = busy.peek()
@@ -110,6 +120,7 @@ pub(in crate::formats) struct Sessions {
     next: u64,
     /// By client, its current process, and whether its next invocation needs a new one.
     current: FxHashMap<u64, (u64, bool)>,
+    /// The client of each process that was added.
     later: SessionMap,
 }
 

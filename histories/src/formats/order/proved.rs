@@ -1,5 +1,9 @@
-//! Undoes the guessed order of calls with equal times, in a part of a history that is too long to
-//! be read again.
+//! Removes order that a log does not prove from a history that has been read already.
+//!
+//! The import may guess the order of calls with equal times. A violation in such a history may be
+//! due to the guess. A short log is then read again, but for a long log, a part of its history is
+//! reordered here. Likewise, a violation may be due to a line that was collected twice, so such
+//! calls can be made optional.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -10,7 +14,8 @@ use crate::{Choice, Event, History, HistoryError, Kind, Outcome, Process};
 
 impl History {
     /// Returns the same calls as [`Ties::Proved`] orders them, if each process is known to be a
-    /// session. The `favoured` process keeps its order in every tick.
+    /// session. Calls with equal times then overlap. The `favoured` process keeps its order in
+    /// every tick, which is still certain, and may be needed to show the violation.
     ///
     /// # Errors
     ///
@@ -28,14 +33,16 @@ impl History {
                 end: end.map(|it| it.time),
                 client: number_of(begin),
                 outcome: end.map_or(Kind::Info, |it| it.kind),
+                // `order_calls` sets these two fields for calls that begin in the tick in which the
+                // previous call has ended.
                 takes_turn: false,
                 turn_rank: 0,
                 place,
             }
         }));
 
-        // Forget the sessions of higher processes that were left out, because new processes may
-        // reuse their numbers.
+        // This may be only a part of the history, without the processes above `last`. Forget their
+        // sessions, because new processes may reuse their numbers.
         let last = calls.iter().filter_map(|it| it.client).max();
         self.sessions.retain(|process, _| Some(*process) <= last);
         let evidence = Evidence {
@@ -43,6 +50,7 @@ impl History {
             favoured_client: favoured,
             ..Evidence::default()
         };
+        // A process may be split. Each `added` process gets the name of `own`, from which it came.
         for (added, own) in order_calls(&mut calls, &evidence, &mut self) {
             let name = self.clients.get(&own).cloned().unwrap_or(own.to_string());
             self.clients.insert(added, name);
@@ -124,6 +132,8 @@ impl History {
     /// verdict.
     pub fn settle_repeated_lines(&mut self) {
         let keep = Choice::DropsRepeats(false);
+        // `asked` has the questions in their typed form, and `questions` with their answers as
+        // flags.
         self.asked
             .retain(|it| it.answers.first() != Some(&keep.clone().into()));
         self.questions

@@ -1,6 +1,10 @@
 //! Finds and orders *turns*. In a turn, a client ends one call and begins the next in the same tick
 //! of the clock, so only the session orders the two calls. A tick is *tied* if several clients take
 //! a turn in it.
+//!
+//! A file may record only one time of each call, and a rounded duration. The other time is then
+//! *computed*, and moved outwards by the *slack* to allow for the rounding. `Slack::OfBegins` means
+//! that the starts are computed, and `Slack::OfEnds` the ends.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +50,8 @@ impl Slack {
         is_short(call, self)
     }
 
-    /// Returns the times that show the order of a session. A computed time does not.
+    /// Returns the times that show the order of a session, as a key for sorting. A computed time
+    /// shows nothing, so 0 takes its place.
     fn recorded_times(self, call: &CallSpan) -> (u64, u64) {
         match self {
             // A client may have given up at once, and begun its next call in the same tick.
@@ -84,10 +89,14 @@ impl Turns {
             if end - call.begin > slack.width() {
                 shared_names.insert(client);
             } else if !last.is_open() || matches!(slack, Slack::OfBegins(_)) {
-                // After an unknown outcome, a turn only keeps computed starts in their order.
+                // After an unknown outcome, the next call need not follow. But a computed start may
+                // have been moved before that of the previous call, so a turn is kept to restore
+                // their order.
                 if slack.recorded_times(last) == slack.recorded_times(call) {
                     ordered_by_lines.insert(client);
                 }
+                // Threads may go unnoticed if a call is very short, or if the overlap is more than
+                // rounding to the nearest unit explains.
                 found.may_hide_overlaps |= is_short(last, slack)
                     || is_short(call, slack)
                     || end - call.begin > slack.width() / 2;
@@ -142,6 +151,7 @@ impl Turns {
 
                 let begun = &mut calls[turn.begun as usize];
                 begun.begin = turn.time;
+                // `takes_turn` keeps the call on the process of the previous call, and so after it.
                 begun.takes_turn = !is_tied(tick) || wins_tie(turn.client);
             }
         }
@@ -156,6 +166,7 @@ impl Turns {
             let mut latest = None;
             ticks.all(|tick| {
                 let places = || tick.iter().map(|it| it.place);
+                // All lines of this tick must come after all lines of the previous tick.
                 std::mem::replace(&mut latest, places().max()) < places().min()
             })
         };

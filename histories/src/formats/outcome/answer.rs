@@ -1,6 +1,11 @@
 //! Extracts an operation's response (here called its *answer*) from whatever the file records: a
 //! plain value, a status word, an HTTP code, or an object around the value.
 //!
+//! The parent module first lets an [`AnswerStyle`] observe the records, which yields the file's
+//! rules. It then passes each operation, as a `PendingAnswer`, to `resolve_answer`. There,
+//! `is_whole` means that the response has a field of its own, and `is_certain` that the operation
+//! ended with Jepsen's `:ok`.
+//!
 //! An object such as `{"ok":true,"value":1}` is unwrapped, unless clients write objects too. Its
 //! field `found` counts only for reads, `contains` and deletes, and `swapped` only for a cas. A cas
 //! that found another value may return `false`, `0` or `no`. It may also return `null`, if other
@@ -33,18 +38,19 @@ const SWAP_ANSWER: &str = "swap.answer";
 /// The conventions for responses that all operations of a file show together.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct AnswerRules {
-    /// True if the latest records change the meaning of a response in an earlier batch.
+    /// True if an earlier decision needs revising. A long file is read in batches, and the latest
+    /// records may change the meaning of a response in an earlier batch.
     has_revision: bool,
     /// True if clients wrote objects. `writes_others` is true if they wrote other values.
     writes_objects: bool,
     writes_others: bool,
     /// True if the responses of a cas have numbers other than 0 and 1.
     has_cas_numbers: bool,
-    /// Set if all numbers that writes returned are HTTP codes. True if one of them means success,
-    /// which need not hold for revisions that look like codes.
+    /// `Some` if all numbers that writes returned look like HTTP codes. It holds true if one of
+    /// them means success. If none does, they may be revisions that only look like codes.
     speaks_http: Option<bool>,
-    /// True if some read returned a number that is not an HTTP code, so the other numbers are
-    /// values too.
+    /// True if some read returned a number that is not an HTTP code. A read's number that looks
+    /// like a code, such as 404, is then a value too.
     reads_answer_values: bool,
     pub(super) numbers: NumberMeanings,
     /// True if messages are polled with their offsets.
@@ -60,8 +66,8 @@ pub struct AnswerStyle {
     /// The responses that were taken for an outcome, because no client had written them.
     outcomes: HashSet<String>,
     number_answers: NumberAnswers,
-    /// Whether some cas has returned no, and whether some has returned yes. `has_silent_cas` is
-    /// true if these two decided a cas that returned neither.
+    /// Whether some cas has returned no, and whether some has returned yes. A cas without a
+    /// response is interpreted by these two. `has_silent_cas` is true if there was such a cas.
     cas_answers: [bool; 2],
     has_silent_cas: bool,
     /// True if a write returned a number that is not an HTTP code.
@@ -185,6 +191,7 @@ impl AnswerStyle {
         self.rules.numbers = self.number_answers.observe(pairs, meanings);
         for record in pairs.records.iter().filter(|it| !it.is_nemesis()) {
             if record.part != End && !has_unused_value(record) {
+                // The argument of a transfer is an object, and a read of all accounts returns one.
                 self.rules.writes_objects |= record.f.eq_ignore_ascii_case("transfer");
                 record
                     .value
@@ -291,6 +298,7 @@ impl AnswerStyle {
             let topic = "whether a swap that returned nil has an unknown result (none), or found no \
                          value (result)";
             let answers = ["none", "result"].map(|it| Choice::field(SWAP_ANSWER, it));
+            // The question matters only for a valid verdict, and has no further answers.
             questions.push(Question::new(topic, answers).limited_to(true, false));
         }
         questions
@@ -348,6 +356,7 @@ impl AnswerStyle {
         // A call that a full queue or an empty account refuses has no effect.
         let is_refused = match &answer {
             Some(Value::Bool(is_done)) => !is_done,
+            // The text "0" may be a number, such as a balance or a position.
             Some(Value::Text(word)) => is_no(word) && word != "0",
             _ => false,
         };
@@ -362,6 +371,9 @@ impl AnswerStyle {
         let is_its_own = |answer: &Value| {
             matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
         };
+        // In order: a read's value; a delete that returns the removed value; a delete that says
+        // whether it found one; an addition that repeats its argument; a completion in Jepsen's
+        // style; a cas; any other update, with and without a response.
         match answer.map(|answer| self.rules.numbers.parse(&f, answer)) {
             Some(answer) if it.is_read => Ok(answer),
             answer if self.rules.numbers.is_removed_value(it) => Ok(answer
@@ -424,6 +436,7 @@ impl AnswerStyle {
             // `{"swapped":true}` is the whole response of a cas, whatever unused fields come with
             // it.
             let has_value = match &wrapped.value {
+                // If writes return 0, then 0 is only a status, or the default of an unset field.
                 Value::Int(0) => !self.rules.numbers.is_zero_no_answer,
                 other => !is_zero(Some(other)),
             };
@@ -454,7 +467,8 @@ impl AnswerStyle {
                 *answer = Value::Null;
                 Kind::Ok
             }
-            // A plain no may be a value, such as a flag that is off.
+            // `Nothing` is a word such as `null`, `Absent` one such as `not found`, and `Wrong` a
+            // vague word for a failure. A plain no may be a value, such as a flag that is off.
             (Meaning::Wrong(Kind::Fail), _) if is_no(text) => Kind::Ok,
             (Meaning::Outcome(kind) | Meaning::Wrong(kind), _) => kind,
             (Meaning::Absent, false) => Kind::Fail,
@@ -518,6 +532,7 @@ impl AnswerStyle {
         let meaning = word.map(|it| words.classify(it));
         let is_sum = self.rules.numbers.is_new_value(f);
         let is_offset = self.rules.has_offsets && matches!(f, "send" | "produce");
+        // `is_known` is true for the name of an operation that Tribunal has a specification for.
         let is_unclear = is_write(f) && parse_bool(&answer) == Some(false)
             || meaning == Some(Meaning::Unknown) && it.is_whole && is_known(f);
         Ok(match (f, &answer) {
@@ -603,7 +618,8 @@ impl WrappedAnswer {
         for (name, value) in fields {
             let plain = normalize(name);
             let role = Field::named(name);
-            // Rust writes a result as `{"Ok": value}` or `{"Some": value}`.
+            // Rust writes a result as `{"Ok": value}` or `{"Some": value}`. In another spelling,
+            // such as `ok`, a boolean is a status, and only other values are results.
             let is_rusts = matches!(&**name, "Ok" | "Some") || !matches!(value, Value::Bool(_));
             let is_result = matches!(&*plain, "ok" | "some") && is_rusts && fields.len() == 1;
             let is_value = matches!(&*plain, "data" | "payload" | "body" | "content")
@@ -622,6 +638,8 @@ impl WrappedAnswer {
                 (Some(Field::Type), Value::Text(word)) => {
                     match Vocabulary::default().classify(word) {
                         Meaning::Unknown => {}
+                        // A type such as `none` says that there is no value. A status of 404 means
+                        // the same.
                         Meaning::Nothing => add_status(StatusKind::Http, Value::Int(404)),
                         _ => add_status(StatusKind::Status, value.clone()),
                     }
@@ -632,6 +650,9 @@ impl WrappedAnswer {
 
         let is_wrapped =
             wrapped.name.is_some() || !wrapped.statuses.is_empty() || fields.is_empty();
+        // Drop the statuses that do not apply to `f`. One status may turn out to be the result of
+        // `f`, such as `found` for `contains`. It replaces a value that is unset, and `false`
+        // replaces any.
         if let Some(found) = retain_statuses(&mut wrapped.statuses, f)
             && found.value != Value::Null
             && (is_zero(Some(&wrapped.value)) || found.value == Value::Bool(false))

@@ -31,6 +31,7 @@ pub(in crate::formats) fn fill_nil(records: &mut [OpRecord], history: &mut Histo
     let has_nil = |it: &OpRecord| {
         it.kind == Some(Kind::Ok) && it.result() == Some(&Value::Null) && is_take(it)
     };
+    // `says_nothing` is true if some call has said explicitly that it found nothing.
     if is_added || records.iter().any(has_nil) || history.says_nothing {
         return;
     }

@@ -1,7 +1,9 @@
 //! Checks that the outcomes, as they were read, are plausible. In every recording some writes
-//! succeed, some reads find nothing, and the values of failed writes are not read throughout.
+//! succeed, and some reads find nothing. The values of failed writes are not read about as often as
+//! those of successful writes.
 //!
-//! A word whose usual meaning does not fit leads to a question about that word in that operation.
+//! A file gives outcomes in words such as `false` or `error`. If the usual meaning of a word does
+//! not fit, the user gets a question about that word in that operation.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -109,6 +111,8 @@ impl OutcomeFit {
                          other read has"
                     );
                     let question = Question::new(topic, answers(&[Kind::Fail, Kind::Ok]));
+                    // `limited_to` takes the verdict for which the question matters (true for
+                    // valid), and whether further answers are possible.
                     questions.push(question.limited_to(true, false));
                 } else if is_no(word) && self.never_succeeds(f, operation, refusals) {
                     let topic = format!(
@@ -130,7 +134,8 @@ impl OutcomeFit {
         questions
     }
 
-    /// Returns true if some cas has succeeded, but no read has returned the value of any.
+    /// Returns true if some cas has succeeded, but no read has returned the value of any. The
+    /// import then suspects that those cas have failed, and that the file leaves out `false`.
     pub(in crate::formats) fn are_swaps_unseen(&self) -> bool {
         !self.swapped_in.is_empty() && self.swapped_in.is_disjoint(&self.read)
     }
@@ -143,6 +148,7 @@ impl OutcomeFit {
             .iter()
             .filter(|(f, _)| micro_name(f) == Some("w"));
         let mut refusals = writes.flat_map(|(_, it)| it.refusals.keys());
+        // If writes have such a word too, it means failure in this file.
         !self.has_miss && !refusals.any(|word| is_no(word))
     }
 

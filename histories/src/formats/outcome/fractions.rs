@@ -32,7 +32,8 @@ impl FractionHabits {
             .for_each(|it| self.of_reads.observe(it));
     }
 
-    /// Returns true if [`respell`] may change a response.
+    /// Returns true if [`respell`] may change a response. If reads print fractions like writes, the
+    /// store keeps their spelling, and so different spellings are different values.
     pub(in crate::formats) fn differ(&self) -> bool {
         self.of_reads != Habit::default() && self.of_reads != self.of_writes
     }

@@ -1,7 +1,8 @@
 //! Applies *marks*: outcomes that the user gives to some calls only, as in
 //! `--outcome NAME:VALUE=fail`.
 //!
-//! NAME is a field that has this value, or an operation that ended with this word. VALUE may be `*`.
+//! NAME is a field that has this value. Or it is an operation, and VALUE is a status or response of
+//! its calls, as in `write:timeout`. VALUE may be `*`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +59,7 @@ impl Marked {
         }
         let mut marked = Box::<Marked>::default();
         for field in &row.fields {
+            // `false`: the field is not nested in an outcome.
             marked.add(&names[field.name], &field.value, false, meanings);
         }
         Some(marked)
@@ -70,6 +72,8 @@ impl Marked {
         match value {
             Value::Null => return,
             Value::Map(parts) if !parts.is_empty() => {
+                // All parts of a status are about the outcome. The parts of a result count only by
+                // their own roles.
                 let is_whole_outcome = is_in_outcome || says_outcome;
                 for (name, part) in parts {
                     self.add(name, part, is_whole_outcome, meanings);
@@ -83,8 +87,9 @@ impl Marked {
         if role == Some(Field::Op) {
             self.operation.get_or_insert_with(|| word.clone());
         }
-        // `FIELD:*` does not apply to fields that hold values here. Such a field may be ignored on
-        // some calls, and then marks only those.
+        // Here, `FIELD:*` applies only to the outcome, client, node, key and operation. A field
+        // with a value may be in use on some calls and ignored on others. `FIELD:*` then marks only
+        // the calls that ignore it, in `mark_of_ignored`.
         let takes_any = says_outcome
             || matches!(
                 role,
@@ -189,6 +194,8 @@ impl MarkUsage {
     pub(in crate::formats) fn check(&self, meanings: &Meanings) -> ParseResult<Vec<String>> {
         let mut warnings = Vec::new();
         for (name, word) in meanings.marks.keys().filter_map(|it| it.split_once(':')) {
+            // A sentence such as `error: timed out` is an outcome word that happens to have a
+            // colon. A name with a dot may be a part of a response, such as `delete.answer`.
             let is_sentence = name.contains(' ') || word.starts_with(' ');
             let may_exist = is_known(name) || meanings.role(name).is_some() || name.contains('.');
             if is_sentence || may_exist || self.names.contains(name) {

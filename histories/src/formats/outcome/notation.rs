@@ -1,6 +1,8 @@
 //! Decodes responses that are in another notation than the written values, such as base64.
 //!
-//! A single read that returns a value as it was written shows that the notation is the same.
+//! The import calls this once all outcomes are known. A single read that returns a value as it was
+//! written shows that the notation is the same. Nothing is decoded then, because that could hide a
+//! wrong value.
 //!
 //! The known notations are JSON within a string, a line break at the end, Python's `b'blue'`, base64,
 //! hexadecimal digits, lists of bytes, and objects to which the server has added fields. In a Jepsen
@@ -39,6 +41,7 @@ const NOTATIONS: [(&str, Decoder); 5] = [
         digits.as_bytes().chunks(2).map(byte).collect()
     }),
     ("lists of bytes", |it| {
+        // Node.js writes a buffer as `{"type":"Buffer","data":[…]}`.
         let bytes = it.field("data").unwrap_or(it).as_list()?.iter();
         bytes.map(|byte| byte.as_u64()?.try_into().ok()).collect()
     }),
@@ -70,6 +73,8 @@ impl<'a> WrittenValues<'a> {
     /// Returns true if a notation turns a response into a value that may have been written.
     fn fits(&self, answer: &Value, (name, decoder): (&str, Decoder)) -> bool {
         match self.decode(answer, decoder) {
+            // If only numbers were written, a number within a text is enough of a sign, even if
+            // nobody wrote that number.
             Value::Int(_) if name == "text" && self.are_numbers => answer.as_text().is_some(),
             // Any number can be read as hexadecimal digits, so a match between numbers shows
             // nothing.
@@ -97,6 +102,7 @@ impl<'a> WrittenValues<'a> {
     /// Converts a response, or its elements, to the notation of the writes.
     fn decode(&self, answer: &Value, decoder: Decoder) -> Value {
         let text = decoder(answer).and_then(|bytes| String::from_utf8(bytes).ok());
+        // An empty list would decode to an empty text. Keep it as a list.
         let text = text.filter(|_| answer.as_list() != Some(&[]));
         let decoded = match (text, answer) {
             (Some(text), _) if self.values.contains(&Value::from(&*text)) => Value::Text(text),
@@ -118,6 +124,8 @@ impl<'a> WrittenValues<'a> {
     }
 }
 
+/// Returns true if a record holds a client's request for a change. A completion (`End`) holds no
+/// request.
 pub(super) fn is_update(record: &&OpRecord) -> bool {
     record.part != End && !record.is_nemesis() && !is_query(&record.f)
 }
@@ -143,8 +151,9 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
     if updates().next().is_none() || has(&["transfer", "txn"]) || updates().any(has_steps) {
         return;
     }
-    // A client of a register may record the text that its store returned. But "1" in place of the
-    // message 1 is a mistake of one of Maelstrom's nodes.
+    // In Jepsen's terms, decode only registers: their client may record the text that its store
+    // returned. Maelstrom writes such histories too, and there, "1" in place of the message 1 is a
+    // mistake of a node.
     if is_jepsens && !are_register_updates(updates()) {
         return;
     }
@@ -161,6 +170,7 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
     // Sums and concatenations need not have been written.
     let is_derived = has(&["add", "append", "add-and-get", "get-and-add"])
         || updates().any(|it| is_count(&it.f));
+    // Rows are not decoded. They lead to the question below instead.
     let fits = |notation: &_| !are_rows && answers.iter().any(|it| written.fits(it, *notation));
     if let Some((name, decoder)) = NOTATIONS.into_iter().find(fits) {
         let (first, decode) = (answers[0], |answer| written.decode(answer, decoder));
@@ -183,6 +193,7 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
              was written; decode them first, or compare them as they are with --as-written",
             abbreviate(strange)
         );
+        // `false`: the question matters only if the verdict is invalid.
         history.ask(Question::without_answers(topic, false));
     }
 }

@@ -25,8 +25,9 @@ pub(super) struct NumberMeanings {
     has_counts: bool,
     /// True if `add` returns the new value.
     has_sums: bool,
-    /// True if no response of `add` can be a new value. Responses of 0 and 1 can, although
-    /// `has_sums` is false.
+    /// True if no response of `add` can be a new value: all repeat the amount, or only acknowledge
+    /// it. Responses of 0 and 1 may be new values, so with those, both this field and `has_sums`
+    /// are false.
     pub(super) repeats_amounts: bool,
     /// True if removals return whether there was something to remove.
     has_removal_counts: bool,
@@ -110,6 +111,7 @@ impl NumberAnswers {
                     *writes_answer_zero |= answer == Value::Int(0)
                 }
                 (f, _) if is_removal(f) => {
+                    // A removal without an argument deletes a key. With one, it removes an element.
                     if is_zero(call.value.as_ref()) {
                         delete.get_or_insert_with(|| f.to_owned());
                     }
@@ -129,6 +131,7 @@ impl NumberAnswers {
         let are_statuses = *writes_answer_zero && !removals.all(|it| matches!(it, Value::Bool(_)));
         let count_keys = removals.are_yes_or_no() && !are_statuses;
         let is_written = |call: &OpRecord| {
+            // The argument of an update. A completion (`End`) has none.
             let value = call
                 .value
                 .as_ref()
@@ -162,6 +165,7 @@ impl NumberAnswers {
              none had one, or says nothing (none)"
         );
         let answers = ["result", "none"].map(|it| Choice::field(&format!("{delete}.answer"), it));
+        // The question matters only for an invalid verdict, and has no further answers.
         Some(Question::new(topic, answers).limited_to(false, false))
     }
 }
@@ -183,6 +187,7 @@ impl NumberMeanings {
     /// Returns true if the completion of an addition only repeats its amount.
     pub(super) fn is_repeat(&self, op: &PendingAnswer, answer: &Value) -> bool {
         let argument = op.argument.as_ref().unwrap_or(&Value::Null);
+        // With `is_whole`, the response has a field of its own, and so is never a mere repetition.
         !op.is_whole && !self.is_new_value(&op.f) && repeats(argument, answer)
     }
 
@@ -195,6 +200,7 @@ impl NumberMeanings {
     /// it removed, or whether it found its element.
     pub(super) fn removal_answer(&self, op: &PendingAnswer, answer: &Value) -> Option<Value> {
         if self.ignores_removals && is_removal(&op.f) {
+            // A response that equals the argument only acknowledges, so nothing is checked.
             return Some(op.argument.clone().unwrap_or_default());
         }
         if !self.has_removal_counts || !is_removal(&op.f) || *answer == Value::Null {
@@ -242,6 +248,8 @@ pub fn may_be_results<'a>(f: &str, mut answers: impl Iterator<Item = &'a Value>)
     if is_removal(f) {
         return !answers.all(is_http_code);
     }
+    // 200 only acknowledges, and a number that is no HTTP code is checked anyway. Only another
+    // code, such as 201, leaves a doubt.
     let is_status = |answer: &Value| *answer == Value::Int(200) || !is_http_code(answer);
     (is_count(f) || is_add(f)) && !answers.all(is_status)
 }

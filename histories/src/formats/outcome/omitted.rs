@@ -2,7 +2,8 @@
 //!
 //! Some calls of an operation say `"ok":true`, none says `false`, and the others say nothing. The
 //! silent calls have probably failed, but the user has to confirm that. No question is needed if
-//! the field is the operation's own, as `swapped` is.
+//! the field is the operation's *own*, which means that only this kind of operation sets it, as
+//! only a cas sets `swapped`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,10 +29,10 @@ pub(in crate::formats) struct OmittedFalse {
     /// operations with a call that lacked all such fields.
     confirmed_by_own: BTreeMap<String, String>,
     lacking_own: BTreeSet<String>,
-    /// The fields that were false somewhere.
+    /// The fields that were false somewhere. For these, the recorder evidently prints `false`.
     printed: BTreeSet<String>,
-    /// True if some cas has a response of its own, or is a write with a condition, which needs
-    /// none.
+    /// True if some cas has a response of its own. Also true if some cas was recorded as a write
+    /// with a condition, whose outcome already says whether it has swapped.
     pub(in crate::formats) has_cas_answer: bool,
 }
 
@@ -92,12 +93,14 @@ impl OmittedFalse {
     }
 
     /// Asks whether a cas without a response has swapped. If no cas has ever swapped, no record
-    /// shows that `swapped` is left out. Call this if no read shows it either.
+    /// shows that `swapped` is left out. Call this only if no read has returned the new value of
+    /// any cas, because such a read would prove a swap.
     pub(in crate::formats) fn ask_about_cas(&self, meanings: &Meanings) -> Option<Question> {
         let topic = "whether a cas without a response has swapped (none), although no read returned its \
                      value, or its response is a `false` that was left out (result)";
         let answers = ["none", "result"].map(|it| Choice::field(CAS_ANSWER, it));
         let is_open = !self.has_cas_answer && self.printed.is_empty();
+        // The question matters only for an invalid verdict, and has no further answers.
         (is_open && meanings.field(CAS_ANSWER).is_none())
             .then(|| Question::new(topic, answers).limited_to(false, false))
     }
@@ -139,6 +142,8 @@ impl OmittedFalse {
             && end.statuses().all(|(_, field, _)| field != own)
             && end.seems_successful(words)
         {
+            // The call lacks the field that would confirm it, such as `swapped`, so that field was
+            // false.
             return words.user_outcome(&word_for(own)).or(Some(Kind::Fail));
         }
 
@@ -225,6 +230,7 @@ impl<'a> End<'a> {
             return false;
         };
         let inner = wrapped_value(answer, self.f);
+        // A list only repeats the arguments of a cas.
         !matches!(
             inner.as_ref().unwrap_or(answer),
             Value::Null | Value::List(_)

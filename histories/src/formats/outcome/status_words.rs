@@ -27,7 +27,8 @@ pub enum StatusKind {
     /// A flag that the operation failed. `Info` flags an unknown outcome.
     Fail,
     Info,
-    /// A flag that time ran out, or the time limit itself.
+    /// A field such as `timeout`. If it is `true`, time ran out. A number is only the call's time
+    /// limit, and says nothing about the outcome.
     Limit,
     Http,
     Grpc,
@@ -63,7 +64,8 @@ impl StatusField {
         text.filter(|text| !is_nothing(text))
     }
 
-    /// Returns true if the field belongs to some operations only, such as `swapped`, and says yes.
+    /// Returns true if the field belongs to some operations only, and says yes. These fields are
+    /// `swapped` for a cas, and `acquired` and `granted` for a lock.
     pub fn says_swapped(&self) -> bool {
         self.kind == StatusKind::Ok
             && self.value == Value::Bool(true)
@@ -127,6 +129,8 @@ fn is_about(field: &str, f: &str) -> bool {
 /// Returns true if a message says that the requested key or element does not exist.
 fn is_absent(plain: &str) -> bool {
     let has_part = |(kind, part)| kind == "part" && plain.contains(part);
+    // The words in `way` name things that are looked up on the way to the object, such as a leader
+    // or a host. "Leader not found" says nothing about the key.
     let is_about_way = || synonyms::words_in("way").any(|(_, part)| plain.contains(part));
     synonyms::means("absent", "word", plain)
         || synonyms::words_in("absent").any(has_part) && !is_about_way()
@@ -135,6 +139,7 @@ fn is_absent(plain: &str) -> bool {
 pub fn is_nothing(text: &str) -> bool {
     let text = text.trim();
     text.is_empty()
+        // The words for nothing are short, so skip the look-up for a long text.
         || text.len() < 12 && synonyms::means("nothing", "word", &text.to_ascii_lowercase())
 }
 
@@ -226,6 +231,7 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     let name = self::normalize(name.rsplit('.').next().filter(|name| !name.contains(' '))?);
     let without = |suffix| name.strip_suffix(suffix);
     let name = without("exception").or(without("error")).unwrap_or(&name);
+    // A bare word such as `failed` says too little if it only begins a longer message.
     outcome_word(name).filter(|kind| *kind != Kind::Ok && !synonyms::means("bare", "word", name))
 }
 
@@ -234,9 +240,11 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
 pub struct Vocabulary {
     pub meanings: Rc<Meanings>,
     taken: BTreeSet<(Kind, String)>,
-    /// A word with the outcome that it has in the current call only.
+    /// A word with the outcome that it has in the current call only. `resolve_outcomes` sets it
+    /// from a flag such as `--outcome write:timeout=fail`.
     pub(super) of_call: Option<(String, Kind)>,
-    /// The word whose usual meaning made the current call fail.
+    /// The word whose usual meaning made the current call fail. If those failures turn out to be
+    /// implausible, the user gets a question about this word.
     pub(super) refusal: Option<String>,
 }
 
@@ -255,7 +263,8 @@ impl Vocabulary {
     pub fn unused_note(&self, names: &[String]) -> Option<String> {
         let names: BTreeSet<_> = names.iter().map(|name| normalize(name)).collect();
         let mut fields = self.meanings.fields.keys();
-        // The fields of responses and of nested objects are not among the names.
+        // The fields of responses, such as `delete.answer`, and those of nested objects are not
+        // among the names. So assume that a response's field exists.
         let is_used = |name: &String| names.contains(name) || name.ends_with("answer");
         let name = fields.find(|it| !is_used(it) && self.meanings.fields[*it] != "none")?;
         Some(format!(
@@ -338,6 +347,7 @@ impl Vocabulary {
         };
         let known = match (source, truth, number) {
             (StatusKind::Replayed, ..) => return Meaning::Nothing,
+            // `timeout: true` says that time ran out. Any number, even 1, is a time limit.
             (StatusKind::Limit, Some(true), None) => Some(Kind::Info),
             (StatusKind::Limit, ..) => return Meaning::Nothing,
             // A number above 1 counts the nodes that applied the operation, or names one.
@@ -401,6 +411,8 @@ impl Vocabulary {
         statuses: &[StatusField],
         place: Position,
     ) -> ParseResult<Meaning> {
+        // `sure` is the outcome from definite statuses, `wrong` that from vague words for a
+        // failure, and `other` the first unknown word.
         let (mut sure, mut wrong, mut error) = (None, None, Meaning::Nothing);
         let (mut is_absent, mut is_not_found, mut other) = (false, false, None);
         for StatusField { kind, name, value } in statuses {
@@ -462,6 +474,7 @@ impl Vocabulary {
     /// word outranks a plain no.
     pub(super) fn note_refusal(&mut self, word: &str) {
         let is_certain = word == "fail" || self.user_outcome(word).is_some();
+        // A question must be able to quote the whole word in a flag.
         let is_usable = !is_certain && truncate(word) == word;
         if self.refusal.as_deref().is_none_or(is_no) {
             self.refusal = is_usable.then(|| word.to_owned());

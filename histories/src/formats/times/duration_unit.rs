@@ -1,8 +1,8 @@
 //! Infers the units of a file whose calls have one time and a duration.
 //!
 //! Only the ratio of the two units matters. Names and dates may fix it. A large number proves
-//! nothing: nanoseconds since boot look like a time since 1970 for an hour of each day. So each
-//! ratio is [checked against the log](super::fit), and the user is asked if several fit.
+//! nothing: for about an hour after each boot, nanoseconds since boot look like milliseconds since 1970.
+//! So each ratio is [checked against the log](super::fit), and the user is asked if several fit.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -82,6 +82,8 @@ impl TimeFields {
         &self.duration
     }
 
+    /// Returns the unit of a duration. A value with its own unit, such as `5ms`, has been converted
+    /// to seconds.
     pub(super) fn duration_unit(&self, has_own_unit: bool) -> Option<Unit> {
         has_own_unit.then_some(SECONDS).or(self.duration_unit)
     }
@@ -97,6 +99,9 @@ pub(in crate::formats) struct WrittenTime<'a> {
 
 impl<'a> WrittenTime<'a> {
     pub(in crate::formats) fn new(name: Cow<'a, str>, value: &Value, is_start: bool) -> Self {
+        // A colon shows a date or a time of day, which is parsed into seconds. An object with
+        // seconds and nanoseconds is parsed into nanoseconds. MongoDB's `$` objects only wrap a
+        // number.
         let unit = match value.field("$date").unwrap_or(value) {
             Value::Text(text) if text.contains(':') => Some(SECONDS),
             Value::Map(parts) if parts.keys().all(|it| !it.starts_with('$')) => Some(NANOSECONDS),
@@ -149,6 +154,7 @@ pub(super) fn ask_for_missing_unit<T>(records: &[OpRecord]) -> ParseResult<T> {
 }
 
 /// Decides the unit of the durations. Also returns a note if it is not the expected one.
+/// `are_sessions` is true if each client is known to make one call at a time, without threads.
 pub(super) fn decide(
     records: &[OpRecord],
     clock: &Clock,
@@ -156,6 +162,7 @@ pub(super) fn decide(
 ) -> ParseResult<(DurationScale, Option<String>)> {
     let first = with_durations(records).next();
     let (record, duration) = first.expect("only a file with durations needs their unit");
+    // Times are held in billionths. Dividing by `UNIT` gives the number as it was written.
     let time = record.begin.or(record.end).unwrap_or(0) as f64 / UNIT as f64;
     let ticks_per_second = epoch_ticks_per_second(time).filter(|it| RECENT.contains(&(time / it)));
     let units = Units {
@@ -225,6 +232,7 @@ impl Units<'_> {
     fn expected_ratio(&self) -> Option<Ratio> {
         match (self.likely_of_times(), self.of_durations) {
             (Some(times), Some(durations)) => Some(times - durations),
+            // Next to a time since 1970, a duration may well have any unit.
             (Some(_), None) if self.since_1970.is_some() => None,
             _ => Some(0),
         }
@@ -241,12 +249,14 @@ impl Units<'_> {
         let all = (-NANOSECONDS..=NANOSECONDS).rev();
         let possible = Vec::from_iter(all.filter(|it| self.with_ratio(*it).is_some()));
 
-        // With such strong evidence for a ratio, overlapping calls are blamed on threads instead.
+        // With such strong evidence for a ratio, keep it even if a client's calls would overlap.
+        // Threads that share the client's name can explain that.
         let is_protected = |ratio| self.is_by_epoch() && self.expected_ratio() == Some(ratio);
         let mut fitting = possible.clone();
         fitting.retain(|it| is_protected(*it) || !fit.is_too_long(*it));
 
-        // A ratio that the pauses of the clients confirm rules out all smaller ones.
+        // A ratio is confirmed if longer calls delay their client's next call by as much as it
+        // predicts. That rules out all smaller ratios.
         if let Some(&confirmed) = fitting.iter().find(|it| fit.is_confirmed(**it)) {
             return vec![confirmed];
         }
@@ -279,6 +289,10 @@ impl Units<'_> {
         // A time since 1970 is doubted if it leaves the clients idle, and a time since boot would not.
         let has_rival = match self.is_by_epoch() {
             true => larger.any(|it| {
+                // A larger ratio is a rival in three cases. Its calls take a noticeable share of
+                // the time, although it is two or more steps larger, or the usual ratio leaves the
+                // clients idle. Or it predicts the times between calls better. Or the next smaller
+                // ratio lets reads end before their writes begin.
                 let is_odd = it > usual + 1 || fit.may_be_idle(usual);
                 is_odd && fit.fills_gaps(it) || fit.is_favoured(it) || fit.reads_the_future(it - 1)
             }),

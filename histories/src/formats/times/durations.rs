@@ -1,6 +1,9 @@
 //! Computes the other end of a call from its duration.
 //!
-//! Both numbers are rounded, so their sum can lose a tick: a call from 104.9 to 107.8 is logged as 104 and
+//! Both numbers are rounded, so their sum can lose a *tick*, the smallest step that a number can
+//! show: a call from 104.9 to 107.8 is logged as 104 and 2. The other end is therefore the furthest
+//! time that the clock can have shown. A tick is the last written digit, or the step of the clock
+//! if that is coarser.
 //! 2. The other end is therefore the furthest time that the clock can have shown.
 
 use std::sync::Arc;
@@ -29,6 +32,7 @@ impl RawDuration {
     pub(in crate::formats) fn new(value: &Value, fields: Arc<TimeFields>) -> Option<Self> {
         let with_unit = value.as_text().and_then(parse_seconds);
         let tick = match value {
+            // An object with seconds and nanoseconds, as Rust writes a duration.
             Value::Map(_) => 1e-9,
             _ => with_unit.map_or(1.0, |(_, unit)| unit) / 10_f64.powi(decimals(value).into()),
         };
@@ -40,6 +44,7 @@ impl RawDuration {
                     let number = value.as_text()?.trim().replace(',', ".").parse().ok();
                     number.filter(|number| *number >= 0.0 && *number < 1e15)
                 }
+                // `parse_time` returns billionths of a nanosecond. Convert them to seconds.
                 Value::Map(_) => parse_time(value).map(|time| time as f64 / 1e18),
                 _ => None,
             })?;
@@ -91,7 +96,10 @@ pub(super) struct Durations {
     pub(super) note: Option<String>,
     /// The most by which a computed time may differ from the one that the clock showed.
     pub(super) slack: RawTime,
+    /// A step in the times that may come from a coarse clock, or only from the pace of the calls; 0
+    /// if there is none.
     pub(super) suspected_step: RawTime,
+    /// True if the file has the ends of calls, so that their starts were computed.
     pub(super) are_from_ends: bool,
 }
 
@@ -101,7 +109,8 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
         return Ok(Durations::default());
     };
 
-    // A later batch has the units of the first.
+    // A later batch has the units of the first. If each client is known to be one session, its
+    // calls cannot overlap, which rules out units that are too long.
     let are_sessions = parsed.undeclared_client_field().is_none();
     let (scale, note) = match parsed.decisions.duration_scale {
         Some(scale) => (scale, parsed.clock.note_on_units.clone()),
@@ -113,6 +122,7 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
 
     // Whole milliseconds are common next to times with fractions, but whole seconds are not.
     let may_be_whole = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
+    // A ratio is a power of a thousand, so 0 means that durations and times have the same unit.
     let have_same_digits = scale.ratio_for(first.unit()) == Some(0) && !may_be_whole;
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
     let ticks = parsed
@@ -141,6 +151,8 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
 
 fn timed_call(record: &OpRecord, scale: DurationScale) -> Option<TimedCall> {
     let duration = record.extras().duration.as_ref()?;
+    // Convert the duration to the unit of the times, and then to billionths of that, like any
+    // `RawTime`.
     let factor = factor_of(scale.ratio_for(duration.unit())?) * UNIT as f64;
     let to_time = |number: f64| (number * factor).round().clamp(0.0, 1e30) as RawTime;
     Some(TimedCall {

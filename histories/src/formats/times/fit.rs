@@ -1,4 +1,5 @@
-//! Tests whether a ratio between the units of durations and times is plausible for a log.
+//! Tests whether a ratio between the units of durations and times is plausible for a log. A ratio
+//! is a power of a thousand: with 1, a duration of 2 lasts for 2,000 units of time.
 //!
 //! Two things hold in every recording. A client makes one call after the other, so the *gap* from
 //! one of its calls to the next is a duration plus a pause. And no value is read before its write
@@ -15,8 +16,8 @@ use crate::{Process, Value};
 /// The factor by which rounding can make a call look longer than the time until the next one.
 const SHARE_OF_SESSION_MAX: f64 = 2.0;
 
-/// The maximum number of threads assumed behind a client whose calls overlap. Units are a thousand
-/// apart.
+/// The maximum number of threads assumed behind a client whose calls overlap. A wrong unit makes
+/// calls a thousand times too long, which is far above this.
 const THREADS_MAX: f64 = 30.0;
 
 /// The maximum number of clients assumed for a log that names none, unless its reads show more.
@@ -32,7 +33,8 @@ const BUSY_GAP_MAX: f64 = 4.0;
 /// The minimum number of gaps that can show a pattern.
 const GAPS_MIN: usize = 8;
 
-/// The lead among the votes, in standard deviations, that rules out chance.
+/// Each change between two neighbouring gaps is a *vote* for the ratio that predicts it better.
+/// This is the lead among the votes, in standard deviations, that rules out chance.
 const DEVIATIONS: f64 = 3.5;
 
 /// The minimum number of early reads that count. A single one may return the key's initial value.
@@ -79,6 +81,8 @@ struct Votes {
 }
 
 impl Gap {
+    /// Returns the gap between two calls. From one start to the next, the earlier call takes place.
+    /// From one end to the next, the later call does.
     fn between(earlier: &Call<'_>, later: &Call<'_>) -> Gap {
         let has_starts = earlier.record.begin.is_some();
         Gap {
@@ -89,6 +93,8 @@ impl Gap {
 }
 
 impl Fit {
+    /// Collects the statistics. `are_sessions` is true if each client is known to make one call at
+    /// a time, without threads.
     pub(super) fn of(
         records: &[OpRecord],
         unit: Option<Unit>,
@@ -131,6 +137,8 @@ impl Fit {
             self.median_duration * factor_of(ratio),
             self.span + self.tick,
         );
+        // Most durations are 0, and a duration of 1 would outlast the whole log. A unit so large
+        // could not show any call.
         let is_within_one_digit = duration == 0.0 && factor_of(ratio) > span;
         if duration > THREADS_MAX * span || is_within_one_digit && !self.may_be_cut {
             return true;
@@ -141,7 +149,8 @@ impl Fit {
             Some(share) => share > self.threads,
             None => {
                 // Without gaps of named clients, judge by the number of calls that would be open at
-                // once.
+                // once. If the next smaller ratio lets reads end before their writes begin, the
+                // calls must be this long after all.
                 self.count > GAPS_MIN
                     && open_at_once > CLIENTS_MAX
                     && !self.reads_the_future(ratio - 1)

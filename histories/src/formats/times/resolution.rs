@@ -1,8 +1,10 @@
 //! The one place that infers how fine the times and durations of a file are.
 //!
-//! A value is at best as fine as its last digit. It is coarser if all values lie on a grid, such as milliseconds
-//! that are written as nanoseconds, or the 15.6 ms of Windows. But paced calls lie on a grid too. So a grid
-//! that the file does not prove to be the clock's is only suspected, and a verdict that rests on it is a question.
+//! A value is at best as fine as its last digit. It is coarser if all values lie on a grid, such as
+//! milliseconds that are written as nanoseconds, or the 15.6 ms of Windows. But *paced* calls,
+//! which a client begins at fixed intervals, lie on a grid too. So a grid that the file does not
+//! prove to be the clock's is only suspected. If the verdict depends on it, the user gets a
+//! question.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +13,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::{DECIMALS, RawTime, UNIT, decimals};
 use crate::{Process, Value};
 
-/// The number of times that must lack a digit to rule out chance. Programs leave out the zeros at
+/// The number of a client's times that must all have fewer digits than others, for its clock to
+/// count as coarser. A single time may be short by chance, because programs leave out the zeros at
 /// the end of a number.
 const TIMES_MIN: u32 = 8;
 
@@ -23,8 +26,9 @@ const DIGITS_OF_UNIT: u8 = 3;
 /// chance, or the author's taste.
 const CALLS_FOR_STEP_MIN: usize = 16;
 
-/// The minimum number of times for an *odd* step, which is not a whole number of digits. Nobody
-/// chooses such a step, so fewer times show one.
+/// The minimum number of times for an *odd* step, which is not a multiple of the last digit: for
+/// example, 15.625 ms in a log of whole milliseconds. Nobody chooses such a step, so fewer times
+/// show one.
 const TIMES_FOR_ODD_STEP_MIN: usize = 6;
 
 /// The minimum odd step, in last digits. Rounded times fit any grid with a smaller step.
@@ -41,6 +45,7 @@ pub(in crate::formats) struct Resolution {
     clients: FxHashMap<Option<u64>, [Digits; 2]>,
 }
 
+/// The highest number of decimals among some times (`most`), and the number of those `times`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Digits {
     most: u8,
@@ -113,7 +118,8 @@ impl Resolution {
         let gaps = Vec::from_iter(times.windows(2).map(|both| both[1] - both[0]));
 
         // A step that times and durations share comes from the clock, and not from the pace of the
-        // calls.
+        // calls. Real calls do not all take equally long, so equal durations are made up, and are
+        // no evidence.
         let are_made_up = calls
             .iter()
             .all(|it| it.duration == calls[0].duration && it.duration > 0);
@@ -122,7 +128,8 @@ impl Resolution {
         let durations = calls.iter().map(|it| it.duration);
         let common_step = durations.fold(whole_step, greatest_common_divisor);
 
-        // Many calls within a few ticks are no better evidence than a few calls. One gap proposes the step.
+        // Many calls within a few ticks are no better evidence than a few calls. One gap proposes
+        // the step. Each other gap fits it by chance with the probability `digit / common_step`.
         let chance = (digit as f64 / common_step as f64).powi(gaps.len() as i32 - 1);
         let is_certain = times.len() >= TIMES_FOR_ODD_STEP_MIN || chance <= CHANCE_MAX;
         let (shared_step, suspected_step) = match has_evidence {
@@ -137,8 +144,9 @@ impl Resolution {
             suspected_step,
         };
 
-        // A paced client never begins twice at one time, so a repeated time shows a coarse clock.
-        // Nor are calls paced to a thousandth of their gaps.
+        // `is_clocks`: the grid is the clock's, because a client repeats a time, which a paced
+        // client never does. `is_exact`: calls share times, on a grid of at least a thousand
+        // digits, and calls are not paced so exactly.
         let is_clocks = has_evidence && has_repeated_time(calls);
         let is_exact = has_evidence && times.len() < calls.len() && whole_step >= 1_000 * digit;
         let may_be_odd =
@@ -157,8 +165,9 @@ impl Resolution {
         let lasting = calls.iter().filter(|it| it.duration > 0);
         let has_spans = FxHashSet::from_iter(lasting.map(|it| it.client));
 
-        // Next to times with fractions, a duration of 0 may also be a whole unit that was cut,
-        // unless the clock repeats a time.
+        // Next to times with fractions, a duration of 0 may also have been cut to whole units,
+        // unless the clock repeats a time. Such a call may have lasted for nearly a unit, so
+        // suspect a step that is longer than that.
         let has_only_zeros = calls.iter().any(|it| !has_spans.contains(&it.client));
         let are_whole = digit < UNIT && calls.iter().all(|it| it.last_digit >= UNIT);
         if have_same_digits && has_only_zeros && are_whole && !has_repeated_time(calls) {
@@ -243,7 +252,8 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
     let (mut distance, mut steps) = (0, 0);
     let mut chance = 1.0;
     for &gap in gaps {
-        // A long pause fits several numbers of steps, and shows nothing.
+        // `fewest` and `more` are the least and the greatest number of steps that fit this gap. A
+        // long pause fits several numbers of steps, and shows nothing.
         let (fewest, more) = ((gap - digit) / most + 1, (gap + digit - 1) / least);
         if drift == Drift::Allowed || fewest < more {
             (distance, steps) = (0, 0);
@@ -252,6 +262,8 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
             continue;
         }
 
+        // The width of the range of gaps that fit the grid. Its share of a step is the chance of a
+        // random fit.
         let fitting_lengths = fewest * (most - least) + digit;
         chance *= (fitting_lengths as f64 / most as f64).min(1.0);
 
@@ -263,7 +275,8 @@ fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
         }
     }
 
-    // The shortest gap has proposed the step, so its own fit is no evidence.
+    // The shortest gap has proposed the step, so its own fit is no evidence. Its `fitting_lengths`
+    // was three digits: two for the first range of steps, and one for rounding.
     let of_shortest = (3 * digit) as f64 / (shortest + digit) as f64;
     (drift == Drift::Allowed || chance <= CHANCE_MAX * of_shortest).then_some(most)
 }

@@ -99,6 +99,8 @@ impl ClockSteps {
         let topic =
             format!("whether the clock was set back, or only the lines are out of order: {step}");
         let question = Question::new(topic, [Choice::Order(RealOrder::Times)]);
+        // The question matters only for an invalid verdict, and may have an answer that cannot be
+        // tried.
         history.ask(question.limited_to(false, true));
         history
             .warnings
@@ -109,8 +111,11 @@ impl ClockSteps {
 impl Client {
     fn add(&mut self, line: Line, number: usize) {
         let before = std::mem::replace(&mut self.latest, line);
+        // True if the line has gone at least half of the way back to the client's first time.
         let is_at_first_time =
             2 * (line.begin - self.first_time).abs() <= before.begin - self.first_time;
+        // The log of another thread with the same name seems to begin here. That is no step of the
+        // clock.
         let is_joined = self.lines >= LINES_OF_THREAD_MIN && is_at_first_time;
         self.lines += 1;
         self.has_advanced |= line.begin > before.begin && line.end > before.end;
