@@ -142,7 +142,8 @@ impl Witness {
 
         for place in 0..self.operations.len() {
             let is_last = place + 1 == count;
-            // Draw only the first transactions, and the one that closes the cycle.
+            // Draw only the first transactions, and the one that closes the cycle. Without a cycle,
+            // the rest are left out with no mention.
             if place + 1 >= DRAWN_MAX && !is_last {
                 continue;
             }
