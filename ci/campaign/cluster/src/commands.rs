@@ -23,8 +23,8 @@ pub(crate) const PROGRESS_WINDOW: Duration = Duration::from_secs(4);
 /// space.
 type Advise = fn(&Path) -> String;
 
-/// Returns the current command that starts a node. With `is_watched`, the node gets a folder for
-/// its assertions.
+/// Returns the current command that starts a node. With `is_watched`, the node gets a folder in
+/// which its program can report assertions through Antithesis's SDKs.
 pub fn node_command(
     system: &dyn System,
     plan: &NodePlan,
@@ -35,6 +35,7 @@ pub fn node_command(
         let folder = antithesis::output_folder(plan.run_folder(), &node_name(plan.node));
         let supplied = antithesis::supply(&mut line.environment, &folder);
         supplied.map_err(|error| format!("cannot create {}: {error}", folder.display()))?;
+        // Name the program `stop-faults`, with which a command can ask for a period without faults.
         antithesis::supply_stop_faults(&mut line.environment, plan.run_folder());
     }
 
@@ -51,6 +52,7 @@ pub fn node_command(
 /// Runs the commands that a node needs before it starts without data.
 pub async fn prepare_node(system: &dyn System, plan: &NodePlan) -> Result<(), String> {
     for line in system.prepare_commands(plan) {
+        // `manners` says how the node's process is run: its user, its stop signal and its logs.
         let command = OperatorCommand {
             name: "prepare".to_owned(),
             line,

@@ -26,6 +26,7 @@ pub struct RunContainers {
 
 impl RunContainers {
     /// Creates the disks and publishes the ports. Returns `None` if the system has no containers.
+    /// With `has_host_view`, the user's tests see the containers' bind mounts.
     pub fn prepare(
         info: &SystemInfo,
         plans: &[NodePlan],
@@ -59,6 +60,8 @@ impl RunContainers {
     }
 }
 
+/// Returns `None` for a node that belongs to no service or has no IPv4 address. Containers run on
+/// the virtual network, which uses IPv4 addresses.
 fn describe_node(stack: &Stack, plan: &NodePlan, gateway: Ipv4Addr) -> Option<RunNode> {
     let service = stack.service_of(plan.node)?;
     let SocketAddr::V4(at) = plan.client_listen else {

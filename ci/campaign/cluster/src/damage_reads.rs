@@ -52,7 +52,8 @@ impl DamageReads {
 
 /// Performs the final reads of the workload at one node, as far as the time allows.
 async fn read_at(run: &RunState, node: Node) -> anyhow::Result<()> {
-    // Skip workloads whose final reads change something, or mark the end of the run.
+    // These reads come from an extra client, so skip workloads that cannot take one, such as locks.
+    // Also skip those whose final reads remove what they find.
     if !run.entry.can_have_many_clients() || run.workload().drains() {
         return Ok(());
     }
@@ -63,6 +64,7 @@ async fn read_at(run: &RunState, node: Node) -> anyhow::Result<()> {
     let (mut process, mut client) = run.client(index);
     while let Some(read) = reads.pop_front().filter(|_| Instant::now() < deadline) {
         let done = run.perform(process, &mut *client, &read).await?;
+        // Treat a failed read like a response that lags, so that it is retried.
         let progress = match &done {
             Completion::Ok(answer) => run.workload().read_progress(&read, answer),
             _ => ReadProgress::Behind,

@@ -1,6 +1,10 @@
 //! The second step of a run: turns a plan into running nodes, their network and their clients. This
 //! crate decides no verdict, and sees systems only through their adapter.
 //!
+//! The crate `plan` comes first, and makes the plan from the user's options. The *conductor*, in
+//! the crate `conduct`, comes next, and leads the cluster through the load, the faults and the
+//! final reads.
+//!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
 //! | module | holds |
@@ -25,7 +29,7 @@ extern crate tribunal_terminal;
 
 pub mod client_gate;
 pub mod commands;
-// Only Linux has a switch, which containers need.
+// Containers need the virtual network (`--net switch`), which only Linux has.
 #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
 mod containers;
 pub mod cpu;
@@ -72,6 +76,9 @@ pub fn open_adapter(plan: &Plan) -> anyhow::Result<Arc<dyn System>> {
 
 /// Obtains the limit on open files and the network that a plan needs. Call it before this process
 /// has threads. It may continue the program in a namespace, and then never returns.
+///
+/// `leave_running` is the flag `--leave-running`. It rules out a virtual network, on which other
+/// programs could not reach the nodes.
 pub fn prepare_machine(plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
     fd_limit::raise(&plan.system, &plan.load)?;
     net_choice::enter_namespace(plan, leave_running)

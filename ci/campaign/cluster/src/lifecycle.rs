@@ -73,6 +73,8 @@ pub struct LocalProcesses {
 impl Lifecycle {
     pub fn new(plan: &Plan, plans: Arc<[NodePlan]>, local: Option<LocalProcesses>) -> Lifecycle {
         let system = &plan.system;
+        // There are no clients only if the workload consists of the user's tests, and there are
+        // none.
         Lifecycle {
             has_clients: plan.load.has_tests || !plan.load.workload.has_only_tests(),
             info: system.info.clone(),
@@ -89,6 +91,8 @@ impl Lifecycle {
         &self.plans[usize::from(node) - 1]
     }
 
+    /// Tells the launcher of a container that its disk has changed, so that the next start mounts
+    /// its overlays again.
     pub(crate) fn note_changed_disk(&self, node: Node) {
         if self.is_container(node) {
             Note::DiskChanged.write(&self.plan(node).data, "");
@@ -157,6 +161,7 @@ impl LiveCluster {
         self.lifecycle.lifetimes.check(node, self.host.state(node))
     }
 
+    /// Asks a node for its status. If the probe gives no term, the term comes from the node's log.
     pub(crate) async fn status(&self, plan: &NodePlan) -> Result<NodeStatus, String> {
         self.check_alive(plan.node)?;
 
@@ -182,6 +187,7 @@ impl LiveCluster {
     pub async fn stop_all(&self) -> Vec<(Node, Result<Exit, ProcessError>)> {
         self.restarts().suspend().await;
         let ends = self.host.stop_all(STOP_GRACE).await;
+        // Wait until the resulting exits have been handled.
         self.restarts().catch_up().await;
         ends
     }
@@ -198,6 +204,8 @@ impl LiveCluster {
 
     /// Notes that the cluster serves for the first time.
     fn end_first_start(&self) {
+        // Find the nodes that were refused `io_uring` and serve anyway. Allowing it later would not
+        // cure a failure of theirs.
         let is_refused = |node: &Node| {
             self.host
                 .disk(*node)
@@ -206,8 +214,9 @@ impl LiveCluster {
         let refused = self.nodes().into_iter().filter(is_refused);
         self.restarts().end_first_start(refused.collect());
 
-        // Treat the containers' files as synced. An entry point does the work of `prepare`, and few
-        // entry points sync the settings that they write.
+        // Treat the containers' files as synced. A container's entry point writes its initial
+        // files, as a manifest's `prepare` commands do for other nodes, and few entry points sync
+        // them.
         if self.lifecycle.info.containers.is_some() {
             if let Some(recorder) = self.recorder() {
                 return recorder.assume_sync();

@@ -1,4 +1,5 @@
-//! The running nodes as the nemesis and the conductor see them: processes, links, and statuses.
+//! The running nodes as the rest of a run sees them: processes, links, and statuses. The nemesis
+//! uses them to inject faults, and the crate `conduct` to lead the run through its phases.
 
 mod members;
 mod starts;
@@ -54,19 +55,25 @@ pub struct LiveCluster {
     pub run: Arc<RunState>,
     pub host: Arc<dyn NodeHost>,
     pub links: Box<dyn Network>,
+    /// Runs the manifest's `[maintenance]` commands.
     pub maintenance: Maintenance,
+    /// Reads old data at nodes that have restarted with damaged files.
     pub damage_reads: DamageReads,
-    /// The nodes of the one service in which a plain `leader` is looked for.
+    /// The nodes among which the leader is looked for, if a fault targets `leader` without naming a
+    /// service.
     electorate: Vec<Node>,
-    /// The services that each node needs at its start, unless it is restarted anyway.
+    /// The services that each node needs at its start. A node that is restarted after every failure
+    /// needs none, because it keeps trying.
     dependencies: BTreeMap<Node, Vec<Dependency>>,
     pub(crate) lifecycle: Lifecycle,
     /// The command that installs a third-party system.
     pub needs: Option<String>,
+    /// True if clients ignore their rate while a fault waits for an event.
     has_bursts: bool,
     /// A lock for each node. Polls share it, and a fault on the node's clients holds it
     /// exclusively.
     poll_locks: BTreeMap<Node, Arc<RwLock<()>>>,
+    /// The periods during which each node ran each version of its program.
     version_spans: Mutex<Vec<VersionSpan>>,
 }
 
@@ -100,7 +107,8 @@ impl LiveCluster {
             damage_reads: DamageReads::new(),
             needs: service
                 .map(|it| it.needs.to_owned())
-                // Leave out a flag that the system needs, because the user has already given it.
+                // For some systems `needs` is a flag, such as `--program ./node`, and not a
+                // command. Leave that out, because the user has already given it.
                 .filter(|it| !it.is_empty() && !it.starts_with("--")),
             has_bursts: plan.faults.has_bursts,
             poll_locks: run
@@ -124,6 +132,8 @@ impl LiveCluster {
     }
 
     fn command_of(&self, plan: &NodePlan) -> Result<NodeCommand, String> {
+        // Only a system with a manifest can report assertions. The command `crashes`, which has a
+        // recorder of file calls, does not read them.
         let is_watched = self.recorder().is_none() && self.run.system.described_in().is_some();
         commands::node_command(&*self.run.system, plan, is_watched)
     }
@@ -140,6 +150,7 @@ impl LiveCluster {
     /// Returns the status of every node that is running and responds.
     pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
         let limit = self.run.system.patience().status;
+        // `false`: wait for all nodes, even after a leader has responded.
         self.statuses_within(&self.nodes(), limit, false).await
     }
 
@@ -224,6 +235,7 @@ impl LiveCluster {
             let ask: BoxFuture<'static, _> = Box::pin(async move {
                 let plan = &run.plans[usize::from(node) - 1];
                 let status = timeout(limit, run.system.status(plan)).await;
+                // If the probe gave no term, take it from the node's log.
                 Some((node, run.outputs.with_term(node, status.ok()?.ok()?)))
             });
             requests.spawn(ask);
@@ -300,6 +312,7 @@ impl LiveCluster {
 /// Returns the nodes of the first service that has a leader, preferring services that get clients.
 fn find_electorate(system: &SystemPlan) -> Vec<Node> {
     let with_leader = system.info.services().filter(|it| it.leader.is_some());
+    // `Duty::Clients` is the lowest duty.
     let first = with_leader
         .filter_map(Service::in_stack)
         .min_by_key(|it| it.duty);
@@ -311,6 +324,7 @@ fn find_electorate(system: &SystemPlan) -> Vec<Node> {
 fn find_dependencies(system: &SystemPlan) -> BTreeMap<Node, Vec<Dependency>> {
     let mut dependencies = BTreeMap::new();
     let stack = &system.services();
+    // Each service comes with a plan of a system that has only that service.
     let services = system.services_alone();
     for (service, alone) in &services {
         let names = edges::needed_at_start(stack, service, &alone.info);
@@ -346,6 +360,7 @@ impl Cluster for LiveCluster {
         self.dependencies.get(&node).cloned().unwrap_or_default()
     }
 
+    /// Notes that a node has outlived a fault that may still make it exit.
     fn note_survivor(&self, node: Node) {
         // Without a client to probe it, a node that is about to exit still looks healthy.
         if !self.can_ask_as_client(node) {
@@ -377,6 +392,7 @@ impl Cluster for LiveCluster {
         })
     }
 
+    /// Writes a key that no later write touches, so that later writes cannot hide its loss.
     fn write_marker(&self) -> Option<BoxFuture<'static, ()>> {
         Some(Box::pin(quiet_period::write_marker(Arc::clone(&self.run))))
     }
@@ -391,6 +407,7 @@ impl Cluster for LiveCluster {
 
     fn is_kept_alive(&self, node: Node) -> bool {
         let disk = self.host.disk(node);
+        // Both messages are about a node that has asked for `io_uring` or Linux AIO.
         let wants_async_io = disk.is_some_and(|it| it.refusal().or(it.unseen()).is_some());
         self.restarts().keeps_alive(node, wants_async_io)
     }
@@ -427,6 +444,7 @@ impl Cluster for LiveCluster {
                 .is_ok_and(|it| has_timed_out(it, sent_at.elapsed()));
             match done {
                 Ok(Completion::Info(why)) => Err(why),
+                // A single node has no other node to refer clients to, so its refusal is a failure.
                 Ok(Completion::Fail(why)) if is_timeout || plans.len() == 1 => Err(why),
                 // A prompt refusal counts as a response, because the node may refer clients to
                 // another node.

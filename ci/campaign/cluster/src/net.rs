@@ -1,4 +1,8 @@
 //! Sets up the network of a run: addresses, and links between nodes.
+//!
+//! There are three kinds of link. A virtual network (`switched`) carries packets. Proxies forward
+//! the TCP connections between each pair of nodes. The router is a set of proxies that read the
+//! traffic as messages, one per line, and log them in a journal.
 
 #[cfg(target_os = "linux")]
 mod switched;
@@ -49,6 +53,8 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> any
     };
 
     let names: Vec<_> = nodes.iter().map(names_of).collect();
+    // Publishing needs private mounts. This process has them inside its own namespaces, and the
+    // command `crashes` may have set them up itself.
     let published = if is_inside() || purpose.has_private_mounts() {
         host_names::publish(&names, nodes[0].run_folder())
     } else {
@@ -91,6 +97,8 @@ impl RunNetwork {
 
 pub async fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     let ports = system.ports();
+    // All nodes run on other hosts. `SystemInfo::is_remote` says the same before there is an
+    // adapter.
     if system.is_elsewhere() {
         // The system's client knows the real addresses, and there are no links to control.
         let at = SocketAddr::from(([0, 0, 0, 0], ports.first().copied().unwrap_or(0)));
@@ -160,8 +168,9 @@ async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Resul
 
     let own = |node| SocketAddr::from((loopback.of(node), ports[0]));
     let between = |from, to| {
-        // Bypass the proxies: `crashes` cuts no link, and many nodes know each other by their own
-        // addresses.
+        // Only the command `crashes` shares disks: it restarts clusters on copies of one run's
+        // files. It cuts no link, and many nodes know each other by their own addresses, so bypass
+        // the proxies.
         if layout.shares_disks {
             return own(to);
         }
@@ -187,6 +196,8 @@ pub struct NodeLayout<'a> {
 
 impl<'a> NodeLayout<'a> {
     pub fn new(plan: &'a Plan, purpose: Purpose, folder: &'a RunFolder) -> NodeLayout<'a> {
+        // The command `crashes` records the nodes' file calls, and starts later clusters on the
+        // disks that it rebuilds from them.
         let cluster_name = if purpose.records_calls() {
             format!("crashes-{}", plan.seed)
         } else {
@@ -203,6 +214,7 @@ impl<'a> NodeLayout<'a> {
         }
     }
 
+    /// Returns all nodes, including those of services that run only once.
     fn nodes(&self) -> Vec<Node> {
         let count = self.system.services().count_through(Duty::Once);
         (1..=count).collect()

@@ -12,9 +12,13 @@ use tribunal_plan::system::SystemPlan;
 use tribunal_plan::types::NetKind;
 use tribunal_terminal::exit::usage;
 
-/// Returns the plan with the network that its run will have. If that needs a network namespace, runs
-/// this program again inside one, and exits with its result.
+/// Returns the plan with the network that its run will have. If that needs a network namespace,
+/// runs this program again inside one, and exits with its result.
+///
+/// With `leave_running`, the nodes outlive the run and other programs must reach them, which rules
+/// out a virtual network.
 pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
+    // From here on, the whole process calls the nodes by the names that this system gives them.
     plan.system.declare_names();
     plan.system.net = choose_net(&plan, leave_running)?;
 
@@ -63,7 +67,8 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
             check_without_switch(system, &needs)?;
             Ok(system.net)
         }
-        // This process is the second execution of the program, already inside its namespace.
+        // This process is the second execution of the program, already inside its namespace. The
+        // nodes then get a virtual network, even if `net` stays `Auto`.
         _ if is_inside() => Ok(system.net),
         NetKind::Auto if may_route => Ok(NetKind::Router),
         _ => try_switch(system, needs, leave_running),
@@ -78,6 +83,8 @@ pub fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<Str
             continue;
         }
 
+        // A `Cut` says what happens to the connections over a cut link. Proxies can only hold or
+        // reset them, which are the defaults.
         if let Some(cut) = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut)) {
             return Some(format!("partitions cut by {cut}"));
         }
@@ -138,9 +145,9 @@ fn try_switch(
         );
     }
 
-    // Nodes with ports of their own only know the ports that they were given, which belong to
-    // proxies. Nodes that share ports may tell each other their real addresses and bypass the
-    // proxies, and some are known to.
+    // Nodes that accept any port are only told the ports of proxies, so proxies are enough. Nodes
+    // that all use the same fixed ports may tell each other their real addresses, as some systems
+    // do, and so bypass the proxies.
     let is_useful = (system.info.shares_ports() || needs.may_get_any_fault) && !leave_running;
     if !is_needed && !is_useful {
         return Ok(system.net);
@@ -166,6 +173,7 @@ fn try_switch(
 /// Runs this program again in its own namespaces, and returns its exit code.
 fn run_again(system: &SystemPlan) -> anyhow::Result<i32> {
     let mut session = None;
+    // A `Session` makes this the outer process of a command that runs containers.
     if system.info.containers.is_some() {
         session = Some(Session::enter().map_err(usage)?);
     }

@@ -53,6 +53,8 @@ use self::stop_faults::QuietPeriods;
 use super::purpose::Purpose;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A file lease (see `leases`) wakes the watcher when a program opens an SDK file. Without leases,
+/// only frequent polls can collect that file before another process truncates it.
 const POLL_INTERVAL_WITHOUT_LEASES: Duration = Duration::from_millis(2);
 
 /// The shortest interval between reads of the SDKs' files. New files must be collected at once, and
@@ -123,11 +125,14 @@ impl OutputWatch {
         plans: &[NodePlan],
     ) -> std::io::Result<Self> {
         let mut watch = OutputWatch::default();
-        // A cluster for `crashes` watches no output.
+        // A cluster for the command `crashes` only records the nodes' file calls, and watches no
+        // output.
         if purpose.records_calls() {
             return Ok(watch);
         }
         watch.index_logs(system, plans)?;
+        // The four main built-in protocols log their claims. Keep only recent ones, because a full
+        // table would make a long run unknown.
         if info.conventions.is_main_protocol {
             watch.shared.findings.lock().claims.keeps_only_recent = true;
             let logs =
@@ -181,6 +186,7 @@ impl OutputWatch {
                 continue;
             };
 
+            // Register the patterns, so that the report also lists those that never match.
             logs.declare(&mut watch.shared.findings.lock());
             let logs = Arc::new(Mutex::new(logs));
             if service
@@ -242,8 +248,8 @@ impl OutputWatch {
         self.shared.folders.lock().push(folder);
     }
 
-    /// Reads the rest of a folder whose programs have ended. Returns whether a report may point to one
-    /// of its files.
+    /// Reads the rest of a folder whose programs have ended. Returns whether a report may point to
+    /// one of its files. The caller must then keep the folder.
     pub fn finish_assertions(&self, folder: &Path, end: WriterEnd) -> bool {
         let mut folders = self.shared.folders.lock();
         let Some(index) = folders.iter().position(|it| it.path() == folder) else {
@@ -258,7 +264,8 @@ impl OutputWatch {
         self.shared.is_serving.store(true, Ordering::Relaxed);
     }
 
-    /// Lets commands suspend the faults of a nemesis that has not begun yet.
+    /// Lets commands suspend the faults of a nemesis. Call it before that nemesis injects any
+    /// fault.
     pub fn control_faults(&self, gate: FaultGate) {
         if let Some(periods) = &mut *self.shared.quiet_periods.lock() {
             periods.control(gate);
@@ -275,6 +282,8 @@ impl OutputWatch {
         !findings.failures().is_empty() || findings.claims.has_violation()
     }
 
+    /// Returns the number of entries that other nodes have applied since this node last applied
+    /// one.
     pub fn applied_gap(&self, node: Node) -> Option<u64> {
         let service = self.protocols.get(&node)?.service.as_deref();
         self.shared

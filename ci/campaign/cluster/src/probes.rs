@@ -22,6 +22,7 @@ pub fn retry_interval(waited: Duration) -> Duration {
 /// Sends unrecorded reads to each node in turn until one responds. Returns the last error at the
 /// deadline.
 pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), String> {
+    // If the user's tests are the only clients, there is no driver through which to send a read.
     if run.entry.has_only_tests() {
         return Ok(());
     }
@@ -53,7 +54,8 @@ pub async fn await_answer(run: &RunState, deadline: Instant) -> Result<(), Strin
     }
 }
 
-/// Performs an operation that is not recorded. A node may need it to learn of the last decision.
+/// Performs the workload's next operation, and neither records it nor looks at its result. A node
+/// may need such traffic to learn of the last decision.
 pub async fn send_noop(run: &RunState, index: usize) {
     let invocation = run.workload().next(0);
     let _ = timeout(run.options.timeout, run.invoke(index, &invocation)).await;
@@ -64,7 +66,8 @@ pub async fn set_up(run: &RunState, deadline: Instant) -> Result<(), String> {
     let Some(invocation) = run.workload().set_up() else {
         return Ok(());
     };
-    // Try the nodes in turn, because the first may be a standby.
+    // Try the nodes in turn, because the first may be a standby, which refuses clients while
+    // another node serves.
     let mut index = 0;
     loop {
         let why = match timeout_at(deadline, run.invoke(index, &invocation)).await {

@@ -22,6 +22,8 @@ const NODE_TIMEOUT: Duration = Duration::from_millis(400);
 
 /// Stops all clients, and writes one more time, if possible through one of these nodes.
 pub async fn begin(run: &Arc<RunState>, nodes: &[Node]) -> QuietPeriod {
+    // Every client passes the gate before an operation, so closing it pauses them all. Continue
+    // even if some operations are still open after the timeout.
     let (clients, _) = run.gate.close(QUIET_TIMEOUT).await;
     let mut indices: Vec<usize> = (0..run.client_plans().len()).collect();
     // `false` sorts first, which puts the given nodes in front.

@@ -39,8 +39,8 @@ const CLIENT_GRACE: Duration = Duration::from_secs(2);
 
 const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The state that the clients, the nemesis and the conductor of one run share: the history, the
-/// workload and the running totals.
+/// The state that the clients, the nemesis and the phases of one run (in the crate `conduct`)
+/// share: the history, the workload and the running totals.
 pub struct RunState {
     pub system: Arc<dyn System>,
     pub plans: Arc<[NodePlan]>,
@@ -53,19 +53,26 @@ pub struct RunState {
     /// not set.
     pub promised_settle: Duration,
     pub options: ClientOptions,
+    /// True if half of the clients retry their requests, and the others do not.
     has_mixed_clients: bool,
     checks_refused_cas: bool,
     pub header: Header,
     pub recorder: Recorder,
     pub progress: Arc<RunProgress>,
+    /// The workload's entry in the list of workloads, which describes it.
     pub entry: &'static WorkloadInfo,
+    /// Every client passes this gate before an operation. Closing it pauses the load.
     pub gate: Arc<ClientGate>,
     pub outputs: OutputWatch,
-    /// The clients other than the workers. Their last operations may end only after the heal.
+    /// The clients other than the *workers*, which perform the steady load. Their last operations
+    /// may end only after the heal.
     pub side_clients: Mutex<JoinSet<anyhow::Result<()>>>,
+    /// Translates the workload's numbers to the large values that are stored, if the run uses large
+    /// values.
     padding: Option<Arc<Padding>>,
     has_failed_test: AtomicBool,
-    /// True once eventual reads have had all their time to settle.
+    /// True once eventual reads have had all their time to settle. An *eventual read* is sent after
+    /// the heal, and repeated until it is right.
     is_settle_time_up: AtomicBool,
     workload: Mutex<Box<dyn Workload>>,
     unread_writes: Mutex<UnreadWrites>,
@@ -87,14 +94,14 @@ pub struct OpenOperation<'a> {
     invocation: &'a Invocation,
     recorded: recorder::Invocation,
     asked_node: Node,
-    /// The request as the recovery rule tracks it. `None` for an execution of a test, which has its
-    /// own limits.
+    /// The request as tracked by the recovery rule, which demands that a healed system serves again
+    /// within a limit. `None` for an execution of a test, which has its own limits.
     request: Option<Request>,
     began: Instant,
     /// The kinds of fault that were active at its invocation.
     conditions: Vec<String>,
-    /// The faults that were open at the invocation. `met_faults` has those that affected the
-    /// operation's node.
+    /// The ids of the faults that were active at the invocation. `met_faults` has those that
+    /// affected the operation's node.
     open_faults: Vec<u64>,
     met_faults: Vec<u64>,
 }
@@ -180,16 +187,19 @@ impl RunState {
         self.is_settle_time_up.store(is_up, Ordering::Relaxed);
     }
 
-    /// Returns whether an operation is recorded as a final read. An eventual read is final only
-    /// once its time is up, so a run that ends earlier has no wrong final read.
+    /// Returns whether an operation is recorded as a *final* read, which must show the settled
+    /// state. An eventual read is final only once its time is up, so a run that ends earlier has no
+    /// wrong final read.
     fn is_final_read(&self, f: &str) -> bool {
+        // Apart from eventual reads, only the operations of a user's own model are marked as final.
         let is_due = if self.entry.is_eventual(f) {
             self.is_settle_time_up.load(Ordering::Relaxed)
         } else {
             self.entry.has_own_operations()
         };
-        // Jobs can have final reads during the load, because stalled job workers reach their
-        // deadline there.
+        // In the workload `jobs`, background workers must finish the submitted jobs within a
+        // deadline. If they stall, that deadline passes during the load, so final reads can occur
+        // there too.
         is_due && (self.entry.has_jobs() || self.timeline().phase() == Phase::FinalReads)
     }
 
@@ -249,9 +259,10 @@ impl RunState {
             .store(next, Ordering::Relaxed);
     }
 
-    /// Returns the process number under which a client continues. A crash ends the sessions of
-    /// registers: a node that reads locally may come back with an older state, and a client cannot
-    /// tell the node what it has seen.
+    /// Returns the process number under which a client continues. The operations of one process
+    /// form a *session*, which must never see a register go back. A crash ends all sessions: a node
+    /// that reads locally may come back with an older state, and a client cannot tell the node what
+    /// it has seen.
     pub fn continue_process(&self, process: u64) -> u64 {
         if self.entry.is_register()
             && process < self.first_process_since_crash.load(Ordering::Relaxed)
@@ -300,8 +311,8 @@ impl RunState {
         let met_faults = self.exposure().faults_at(&node);
 
         let Invocation { f, key, value } = invocation;
-        // Record no key for an operation on several keys, which has them in its value, or for a
-        // workload with a single object.
+        // Record no key for an operation on several keys, which has them in its value. Nor for a
+        // workload whose replicas converge, which has a single object.
         let is_single = self.entry.is_converging();
         let key = Some(key).filter(|key| **key != Value::Null && !is_single);
         let is_own = self.entry.has_own_operations();
@@ -432,8 +443,9 @@ impl RunState {
         Ok(())
     }
 
-    /// Waits until the operations after this call reach a goal. Returns whether they did within the
-    /// limit.
+    /// Waits until the operations after this call meet a condition, such as a number of
+    /// acknowledged writes. Returns whether they did within the limit. `away` lists the nodes that
+    /// are down, paused or cut off.
     pub async fn await_goal(&self, goal: Goal, away: &[Node], limit: Duration) -> bool {
         let now = self.recorder.started().elapsed();
         self.observations.send_modify(|seen| seen.restart(now));
@@ -562,6 +574,9 @@ fn recovery_terms(
 ) -> RecoveryTerms {
     let load = &plan.load;
     let with_standbys = plan.system.info.conventions.workloads_with_standbys;
+    // `has_writers_everywhere` promises that every node soon gets a write. That is not assumed for
+    // built-in systems, whose clients follow redirects, or for jobs, which come at their workers'
+    // pace.
     RecoveryTerms {
         nodes: plan.system.client_nodes(),
         limit: plan.recovery_limit(),

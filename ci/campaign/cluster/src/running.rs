@@ -20,7 +20,7 @@ pub struct RunningCluster {
     /// The exits that were unexpected, and after which the node was not restarted.
     pub exits: mpsc::UnboundedReceiver<ExitEvent>,
     /// The time when the start began. `cpu_before` is the processor time that had been used by
-    /// then.
+    /// then, in seconds: by the harness, and by its children that had exited.
     pub began: Instant,
     pub cpu_before: [f64; 2],
     /// The time that each service took to become ready.

@@ -36,6 +36,7 @@ pub struct ClusterStart<'a> {
     pub plan: &'a Plan,
     /// The schedule, whose faults decide whether the nodes get a faulty clock and a faulty disk.
     pub schedule: &'a Schedule,
+    /// A normal run, or a cluster for the command `crashes`, which records the nodes' file calls.
     pub purpose: Purpose,
     pub folder: &'a RunFolder,
     pub progress: &'a Arc<RunProgress>,
@@ -72,8 +73,8 @@ impl ClusterStart<'_> {
             () = interrupt.wait() => return Err(interrupt.to_error("before the nodes were started")),
         };
 
-        // Leave out the services with `once`, which come last. They are not nodes of the run after
-        // the start.
+        // Leave out the services with `once`, which come last. They run one time during the start,
+        // such as to create a schema, and are not nodes of the run afterwards.
         let plans = network.plans[..plan.system.nodes.into()].into();
         let run = RunState::new(system, plans, outputs, plan, folder, self.progress, began)?;
         let lifecycle = Lifecycle::new(plan, network.plans, control.local);
@@ -85,6 +86,7 @@ impl ClusterStart<'_> {
             lifecycle,
         ));
 
+        // `_leases` keeps the nodes' addresses and ports reserved while the cluster lives.
         Ok(RunningCluster {
             exits: restarts::supervise(&live, control.exits),
             live,
@@ -157,6 +159,8 @@ impl ClusterStart<'_> {
             let folders = lasting.iter().map(|node| node.data.clone()).collect();
             recorder = Some(Arc::new(CallRecorder::new(folders)?));
         }
+        // A watched node gets a folder for the assertions of Antithesis's SDKs, which built-in
+        // systems do not use.
         let is_watched = self.purpose == Purpose::Run && !self.plan.system.info.is_built_in();
 
         let mut processes = BTreeMap::new();
@@ -165,7 +169,11 @@ impl ClusterStart<'_> {
             std::fs::create_dir_all(&directory)
                 .with_context(|| format!("create {}", directory.display()))?;
 
+            // The manifest's settings for the node's process: its stop signal, its user and its
+            // logs.
             let manners = system.manners(node);
+            // With `marks_log`, the harness writes a line into the log at each restart. Only
+            // systems with a manifest get that.
             let mut setup = NodeSetup {
                 namespace: network.namespaces.get(&node.node).cloned(),
                 marks_log: system.described_in().is_some(),
@@ -193,6 +201,10 @@ impl ClusterStart<'_> {
 
     /// Returns a faulty disk for a node, if a fault needs to intercept its calls or a soak counts
     /// them.
+    ///
+    /// A disk intercepts one `DiskCall` and the rarer kinds, in the order syncs, writes, reads.
+    /// `with_moments` also intercepts calls that create, rename or delete files, and counts all
+    /// calls, so that a fault can strike at one of them.
     fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
         if self.may_be_asked_for(FaultScope::Disks) {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
@@ -222,6 +234,8 @@ impl ClusterStart<'_> {
                 .any(|it| self.schedule.may_cut_power(Some(it)));
 
         let counted = self.plan.series.counted_calls(node.node);
+        // Find the kinds of call that the schedule's faults need intercepted. The greatest kind
+        // includes the others.
         let calls = alike
             .filter_map(|it| self.schedule.asks_of(it))
             .max()
@@ -229,7 +243,8 @@ impl ClusterStart<'_> {
         let disk = if may_lose_power {
             FaultyDisk::new(node.data.clone(), calls.unwrap_or_default())
         } else {
-            // Without a power loss, the disk is needed only if some calls must be intercepted.
+            // Without a power loss, the disk is needed only if some calls must be intercepted. It
+            // can also skip the *account*, its slow record of unsynced changes.
             FaultyDisk::new(node.data.clone(), calls?).without_account()
         };
 
@@ -267,6 +282,8 @@ impl ClusterStart<'_> {
     fn may_be_asked_for(&self, scope: FaultScope) -> bool {
         let faults = &self.plan.faults;
         let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
+        // `lacking` gives the reason why this host cannot inject such faults. It is asked about no
+        // particular program here.
         faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
     }
 }

@@ -27,13 +27,14 @@ pub async fn find(described: &SystemInfo, system: &dyn System, plan: &NodePlan) 
     let info = system.program_info(plan).await;
     let version = match (info.version, system.described_in()) {
         (Some(version), _) => version,
-        // A built-in system has the version of Tribunal itself.
+        // Only a built-in system has no manifest. It has the version of Tribunal itself.
         (None, None) => Ok(OWN_VERSION.to_owned()),
         (None, Some(file)) if file.is_file() => {
             let service = system.stack().and_then(|stack| stack.service_of(plan.node));
             let table = service.map_or("[node]".to_owned(), |it| it.table_name());
             Err(format!("no `version` under {table}"))
         }
+        // The manifest is compiled into this program, so the user cannot add `version` to it.
         (None, Some(_)) => Err("it cannot be asked".to_owned()),
     };
 

@@ -1,4 +1,7 @@
 //! Runs the workers: the clients that perform the workload's operations during the load.
+//!
+//! A worker passes the run's *gate* before each operation, so that faults can pause the load.
+//! During a *burst*, while a fault waits for an event, workers ignore their pace.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -176,6 +179,8 @@ async fn run_worker(
         if !matches!(completion, Completion::Info(_)) {
             *free = Some(client);
         }
+        // Even a healthy system may refuse some operations, so their failure is no reason to back
+        // off.
         let is_usual = run.entry.refusable.contains(&invocation.f.as_str());
         if matches!(completion, Completion::Fail(_)) && !is_usual {
             // A healthy system would not fail, so back off briefly.
@@ -202,6 +207,7 @@ async fn invoke(
     (process, mut client): ProcessClient,
     invocation: Invocation,
 ) -> anyhow::Result<(ProcessClient, Completion)> {
+    // After a crash, a client of registers continues under a new process number.
     let process = run.continue_process(process);
     let completion = run.perform(process, client.as_mut(), &invocation).await?;
     run.workload().observe(worker, &invocation, &completion);

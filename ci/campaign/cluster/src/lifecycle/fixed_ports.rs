@@ -1,4 +1,6 @@
-//! Recognises nodes that expect each other at fixed ports of localhost.
+//! Recognises nodes that expect each other at fixed ports of localhost. Each node has its own
+//! network, so such nodes find each other only if the manifest lists those ports under
+//! `localhost-ports`. `start_watch` suggests that when a start fails.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -26,7 +28,8 @@ pub fn suggest_ports(listeners: &[Vec<SocketAddr>], named: &[u16]) -> Option<Str
         return None;
     }
 
-    // The clients' port comes first, as it does in the manifest.
+    // The manifest lists the clients' port first. Find its rank among the sorted ports of the node
+    // that has it, and assume the same rank on the other nodes.
     let mut positions = nodes
         .iter()
         .flat_map(|ports| ports.iter().position(|it| *it == named[0]));

@@ -1,7 +1,8 @@
 //! Decides whether a node is alive, whatever its probe says.
 //!
-//! A probe may never contact the process: a line stays in the log after a crash, and a worker has
-//! no probe at all. A node without a probe counts as ready once it has stayed up for `START_TIME`.
+//! A probe may never contact the process: a line stays in the log after a crash, and a background
+//! service without a port has no probe at all. A node without a probe counts as ready once it has
+//! stayed up for `START_TIME`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -103,6 +103,7 @@ async fn start_all(
     cluster: &LiveCluster,
     occasion: Occasion<'_>,
 ) -> Result<BTreeMap<String, Duration>, StartFailure> {
+    // Allow restarts of nodes that exit, and forget the exits before this start.
     cluster.restarts().begin().await;
     let start = &StackStart {
         cluster,
@@ -139,6 +140,8 @@ impl StackStart<'_> {
         )
         .await;
 
+        // `while_busy` tells the watch that work is under way, so that the start does not count as
+        // stalled.
         let took = match (service.duty, self.occasion) {
             (Duty::Once, Occasion::Again(_)) => Duration::ZERO,
             (Duty::Once, Occasion::First(watch)) => {
@@ -197,14 +200,17 @@ impl StackStart<'_> {
     /// Prepares the nodes of a service, and starts their first processes.
     async fn launch(&self, service: &StackService) -> Result<(), String> {
         let LiveCluster { lifecycle, run, .. } = self.cluster;
+        // Nodes on other hosts have no local processes, and have been started already.
         let Some(local) = &lifecycle.local else {
             return Ok(());
         };
 
+        // Leave out the nodes that a script starts later.
         let nodes = self.cluster.due_among(service.nodes());
         for &node in &nodes {
             commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
-            // The recording began before the node was prepared, so let it adopt the prepared files.
+            // The command `crashes` records the nodes' file calls. That recording began before the
+            // node was prepared, so let it adopt the prepared files.
             if let Some(recorder) = self.cluster.recorder() {
                 recorder
                     .adopt_folder(usize::from(node) - 1)
@@ -264,6 +270,7 @@ impl StackStart<'_> {
         };
         done.map_err(|why| format!("{name}: {why}"))?;
 
+        // A container that never got ready may have been let through. Do not announce it as ready.
         if Note::NeverReady.exists(&first.data) {
             return Ok(());
         }

@@ -18,10 +18,11 @@ use crate::live::LiveCluster;
 use crate::probes;
 use crate::running::RunningCluster;
 
+/// The pause between two checks of the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The outcome of a cluster's first start, unless the user or the harness is to blame for a
-/// failure.
+/// The outcome of waiting for a new cluster to serve its first request. A failure for which the
+/// user or the harness is to blame is an error instead.
 pub enum FirstService {
     Serves,
     /// The cluster did not serve in time, for this reason.
@@ -52,11 +53,13 @@ impl FirstService {
 pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<FirstService> {
     let cluster = &*running.live;
     let system = &cluster.run.system;
-    // The user's clients may have failed to generate the first operation.
+    // `entry` describes the workload. If its clients are the user's own, they may have failed to
+    // generate the first operation.
     if let Some(why) = cluster.run.entry.failure() {
         refuse!("{why}");
     }
 
+    // Sample the nodes' processor time, logs and ports, to explain a start that fails.
     let watch = StartWatch::new(cluster);
     let starting = async {
         running.start_times = order::start_first(cluster, &watch).await?;
@@ -88,13 +91,15 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
             cluster.end_first_start();
             return Ok(FirstService::Serves);
         }
-        // A probe of the log passes on whichever port a node listens, so check for fixed ports.
+        // All nodes were ready, but nothing was served. A node that is probed by a line in its log
+        // counts as ready even if it listens on an unexpected port, so check for that. The message
+        // uses node 1 as its example.
         Ok(Err(why)) => match watch.find_fixed_ports(1) {
             Some(advice) => format!("{why}\n{advice}"),
             None => why,
         },
-        // With several services, the dependent ones have never been started, so there is no run to
-        // check.
+        // A single service that is late gets a verdict. With several services, the next arm refuses
+        // the run, because those that depend on the late one were never started.
         Err(StartFailure::Late(why)) if !cluster.lifecycle.info.is_composed() => why,
         Err(StartFailure::Late(why) | StartFailure::Broken(why)) => {
             refuse!("{}: {why}", system.name())
@@ -103,6 +108,7 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
     if let Some(why) = system.gives_up() {
         refuse!("{}: {why}", system.name());
     }
+    // Late nodes are those that a script lists in `down`, and starts in a later step.
     if !cluster.lifecycle.late_nodes.is_empty() {
         refuse!(
             "{} must serve before the first step, without the nodes in `down`; start more of them, or change `set`: {why}",
@@ -177,8 +183,8 @@ fn explain_exit(cluster: &LiveCluster, event: ExitEvent) -> anyhow::Result<First
 /// Returns a clause of advice for a node of this manifest that exited during the start.
 fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> String {
     if !cluster.lifecycle.info.is_composed() {
-        // A system that is part of this program has no manifest file to point to, but may lack a
-        // package.
+        // Some manifests are compiled into this program, so there is no file to point to. Such a
+        // system may lack a package instead.
         return match &cluster.needs {
             _ if manifest.is_file() => format!("; see {}", manifest.display()),
             Some(command) => format!("; it needs `{command}`"),
@@ -247,6 +253,7 @@ pub async fn await_all_ready(cluster: &LiveCluster, deadline: Instant) -> Result
     probes::await_answer(&cluster.run, deadline).await
 }
 
+/// Waits until every node reports its status, except those that a script has yet to start.
 pub async fn await_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), String> {
     while cluster.statuses().await.len() < cluster.due_among(cluster.nodes()).len() {
         if Instant::now() >= deadline {
@@ -313,6 +320,7 @@ pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> S
     if system.is_elsewhere() {
         return why;
     }
-    // A server that fails on every request usually logs why.
+    // A server that fails on every request usually logs why. No node stands out, so quote the
+    // first.
     cluster.with_log_tail(1, &why)
 }

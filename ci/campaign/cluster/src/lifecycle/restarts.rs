@@ -2,7 +2,9 @@
 //! `restarts`. Galera, for example, deliberately exits a node that cannot follow the others.
 //!
 //! A node that exits soon after a disk error is restarted too, as it would have been at the heal.
-//! So is a node that may have failed because the harness refused it `io_uring`.
+//!
+//! A faulty disk may refuse a node `io_uring`, whose writes the harness cannot intercept. A node
+//! that may have failed for that reason is restarted with `io_uring` allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -21,9 +23,8 @@ use super::restart_policy::{RestartPolicy, SERIES_TIME};
 use crate::live::LiveCluster;
 
 /// The time after a heal in which an exit may still be the fault's effect. A node that has given up
-/// can be slow to exit: PostgreSQL waits 5 s for its children. Only a client's request would show
-/// that sooner, since a line in its log still says that it is ready. `limits.recovery` raises this
-/// time.
+/// can be slow to exit: PostgreSQL waits 5 s for its children. Meanwhile its log still says that it
+/// is ready, so without a client it looks healthy. `limits.recovery` raises this time.
 const LATE_EXIT: Duration = Duration::from_secs(15);
 
 /// The restart policies of a cluster's nodes, and the history of their exits.
@@ -65,13 +66,15 @@ struct RestartState {
     given_up: BTreeSet<Node>,
     /// The time of each node's last exit under a fault that may have taken its peers away.
     lonely_ends: BTreeMap<Node, Instant>,
-    /// The times at which nodes were healed of a fault that may make them exit. Only for nodes that
-    /// no client can probe.
+    /// The nodes that outlived a fault that may make them exit, each with the time of the heal.
+    /// This lists only nodes without clients, because a request would reveal whether any other node
+    /// has given up.
     survivors: BTreeMap<Node, Instant>,
     has_served: bool,
     /// The nodes that were refused `io_uring` in the first start, and served without it.
     served_without_async_io: BTreeSet<Node>,
     /// The nodes that were later allowed `io_uring`, each with the length of its log at that time.
+    /// The judge excuses panics in that part of the log.
     async_io_grants: BTreeMap<Node, u64>,
 }
 
@@ -186,7 +189,9 @@ pub(super) fn has_failed_to_launch(cluster: &LiveCluster, event: &ExitEvent) -> 
     cluster.lifecycle.is_container(event.node) && event.exit == Exit::Code(START_FAILURE.into())
 }
 
-/// Restarts a node if the permit covers its exit. Returns false only if the restart failed.
+/// Restarts a node if the permit covers its exit. Returns false only if the restart failed. An exit
+/// outside the permit is no failure, because the harness is stopping or restarting that node
+/// itself.
 async fn restart(cluster: &LiveCluster, event: &ExitEvent) -> bool {
     let permit = cluster.restarts().permit.lock().await;
     if !permit.covers(event) {
@@ -247,7 +252,8 @@ impl Restarts {
     }
 
     /// Marks the end of the first start. Nodes may have exited only because they waited for others,
-    /// so those exits do not count towards a series.
+    /// so those exits do not count towards a *series*: the exits within `SERIES_TIME`, of which a
+    /// policy allows only so many.
     pub(super) fn end_first_start(&self, without_async_io: BTreeSet<Node>) {
         let mut state = self.state.lock();
         state.has_served = true;

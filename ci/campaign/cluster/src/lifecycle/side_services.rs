@@ -1,6 +1,9 @@
 //! Handles side services: the containers that no other service waits for. Docker carries on
 //! whatever they do. So many Compose files have one that never gets ready, or a job that is still
 //! running when all other services serve.
+//!
+//! A *job* is a container that does one task and exits, such as a migration. A *worker* runs until
+//! it is stopped. Neither listens on a port, so they are hard to tell apart.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -88,7 +91,8 @@ pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
 pub async fn await_jobs(cluster: &LiveCluster) {
     let mut nodes = cluster.nodes();
     nodes.retain(|node| may_be_running_job(cluster, *node));
-    // A stack with test templates reports by itself when it is set up.
+    // A stack whose images have Antithesis's test templates (folders of test commands) reports by
+    // itself when it is set up.
     if nodes.is_empty() || cluster.lifecycle.info.has_templates() {
         return;
     }
@@ -148,17 +152,20 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     }
 
     let data = &cluster.lifecycle.plan(node).data;
-    // A container that has ever listened on a port is no job.
+    // A container that has ever listened on a port is no job. Its launcher records such facts as
+    // notes: small files next to the node's data.
     if Note::Finished.exists(data) || Note::Listened.exists(data) {
         return false;
     }
+    // A container that is down has not finished if it will be restarted.
     match launcher_of(cluster, node) {
         Some(launcher) => sockets::listening_ports(launcher).is_empty(),
         None => cluster.is_kept_alive(node),
     }
 }
 
-/// Returns whether a container's description shows that it runs until it is stopped.
+/// Returns whether a container's description suggests that it runs until it is stopped. A container
+/// with several replicas is taken for a worker.
 fn is_meant_to_last(container: &ContainerService) -> bool {
     let command = match &container.process.arguments[..] {
         [_shell, flag, script] if flag == "-c" => script.clone(),

@@ -66,7 +66,8 @@ impl From<String> for StartFailure {
 pub struct StartWatch<'a> {
     cluster: &'a LiveCluster,
     nodes: Mutex<BTreeMap<Node, NodeActivity>>,
-    /// The number of jobs and commands that are running. `last_busy` is when the last one ended.
+    /// The number of one-off tasks that are running: `prepare` and `setup` commands, and services
+    /// that run once. `last_busy` is when the last one ended.
     busy: AtomicUsize,
     last_busy: Mutex<Instant>,
     /// The services for which "still waiting" has been printed.
@@ -196,8 +197,9 @@ impl<'a> StartWatch<'a> {
         let &(node, ref why) = unready.iter().find(has_obstacle).unwrap_or(&unready[0]);
         let (name, obstacle) = (node_name(node), self.find_obstacle(node));
 
-        // Give a node in a crash loop `io_uring` while half of the time is still left for another
-        // start.
+        // A faulty disk may have refused the node `io_uring`, which some programs cannot do
+        // without. So allow it to a node in a crash loop, while half of the time is left for
+        // another start.
         let is_stuck = waited >= limit / 2 || self.is_at_standstill(node);
         if is_stuck && self.find_crash_loop(node).is_some() && grant_async_io(cluster, node) {
             *self.last_busy.lock() = Instant::now();
@@ -242,9 +244,11 @@ impl<'a> StartWatch<'a> {
     fn excuse_side_service(&self, node: Node, why: &str, waited: Duration) {
         let lifecycle = &self.cluster.lifecycle;
         let data = &lifecycle.plan(node).data;
+        // `first_chance` is the time before which its health check cannot be expected to pass.
         let Some(first_chance) = lifecycle.side_service(node).and_then(first_chance) else {
             return;
         };
+        // Skip a container that is already excused. A crash loop is reported instead of excused.
         if Note::NeverReady.exists(data) || self.find_crash_loop(node).is_some() {
             return;
         }
@@ -288,6 +292,7 @@ impl<'a> StartWatch<'a> {
     /// Returns advice, with a leading space, on whether raising the limit named `key` would help
     /// these nodes.
     pub fn advise(&self, key: &str, nodes: &[Node]) -> String {
+        // Only a system with a manifest has limits that the user can raise.
         if self.cluster.run.system.described_in().is_none() {
             return String::new();
         }
@@ -306,7 +311,9 @@ impl<'a> StartWatch<'a> {
 
     /// Returns whether nothing is happening that could still help this node.
     fn is_at_standstill(&self, node: Node) -> bool {
-        // The entry point of an image may run a private first server while its scripts run.
+        // While its scripts run, the entry point of an image may start a temporary server on a
+        // private address. That looks like an obstacle but passes, so a container stands still only
+        // in a crash loop.
         if self.cluster.lifecycle.is_container(node) && self.find_crash_loop(node).is_none() {
             return false;
         }

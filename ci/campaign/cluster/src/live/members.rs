@@ -45,6 +45,8 @@ impl LiveCluster {
 
     /// Checks that a new member serves clients. A node that has only restarted need not prove that.
     async fn serves(&self, plan: &NodePlan) -> Result<(), String> {
+        // Skip the check if no client can be used: the workload (`entry`) has only the user's
+        // tests, or the node gets no clients.
         if self.run.entry.has_only_tests() || !self.run.has_clients(plan.node) {
             return Ok(());
         }
@@ -78,6 +80,8 @@ impl MemberChanges for LiveCluster {
             let plan = self.plan(node)?;
             self.member_commands()?.reset(plan)?;
             self.run.outputs.note_empty_disk(node);
+            // The files are replaced from outside, so the disk must count those at the next start
+            // as synced.
             if let Some(disk) = self.host.disk(node) {
                 disk.expect_other_files();
             }
@@ -99,6 +103,7 @@ impl MemberChanges for LiveCluster {
                 self.ready(node).await?;
                 self.member_commands()?.has_joined(plan).await?;
                 self.serves(plan).await?;
+                // Until now, a restart needed the command that joins the cluster.
                 self.use_restart_command(plan)
             };
             joined

@@ -1,5 +1,6 @@
 //! Carries out the `start` step of a script. It starts a node with other settings, other arguments
-//! or an empty disk, or starts a late node for the first time.
+//! or an empty disk. It also gives a *late* node, which the script lists in `down`, its first
+//! start.
 
 use std::path::Path;
 use std::{fs, io};
@@ -18,6 +19,7 @@ impl LiveCluster {
         step: &StartStep,
         arguments: Vec<String>,
     ) -> Result<(), String> {
+        // Nodes on other hosts have no local command or files to change.
         if self.run.system.is_elsewhere() {
             return Ok(());
         }
@@ -46,6 +48,8 @@ impl LiveCluster {
     }
 
     async fn empty_disk(&self, plan: &NodePlan) -> Result<(), String> {
+        // The files are replaced from outside, so the disk must count those at the next start as
+        // synced.
         if let Some(disk) = self.host.disk(plan.node) {
             disk.expect_other_files();
         }

@@ -21,8 +21,10 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
     // Give each run its own network, so that no packet from a client of one run reaches a node of
     // the next.
     static NEXT: AtomicU16 = AtomicU16::new(0);
+    // The command `crashes` starts several clusters on the same disks, so they need the same
+    // addresses.
     let network = if layout.shares_disks {
-        // These clusters can share a network, because each has its clients in a different
+        // Those clusters can all use network 0, because each has its clients in a different
         // namespace.
         0
     } else {
@@ -47,6 +49,7 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
     }
 
     let own = |node| {
+        // The first port of a manifest stands for the node's address, for both peers and clients.
         let (peers_port, clients_port) = match system.ports_of(node) {
             [] => PORTS,
             [first, ..] => (*first, *first),
@@ -62,6 +65,7 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
 
     let plans = layout.with_addresses(own, |_, to| own(to).0);
 
+    // With `has_host_view`, the user's tests see the containers' bind mounts.
     let containers = RunContainers::prepare(
         &layout.system.info,
         &plans,
@@ -74,6 +78,7 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
 
     let namespaces = nodes.iter();
     let namespaces = namespaces.filter_map(|node| Some((*node, switch.namespace(*node)?)));
+    // `leases` stays empty, because the addresses of a private network need no reservation.
     Ok(RunNetwork {
         plans,
         containers,

@@ -27,6 +27,7 @@ pub async fn await_line(logs: Vec<(Node, LogFollower)>, pattern: Pattern) -> Res
 
 /// Polls the logs until a line matches, or until the receiver is dropped.
 fn follow(mut logs: Vec<(Node, LogFollower)>, pattern: &Pattern, found: oneshot::Sender<Node>) {
+    // This is never the final read of the logs, so a line without its line break is left for later.
     let is_last = false;
     // Skip the lines that are already in the logs.
     for (_, log) in &mut logs {
@@ -38,6 +39,8 @@ fn follow(mut logs: Vec<(Node, LogFollower)>, pattern: &Pattern, found: oneshot:
         for (node, log) in &mut logs {
             let mut has_match = false;
             log.read(is_last, &mut |line, _, _| {
+                // The harness writes a marker into the log at each start. Only the node's own text
+                // may match.
                 let is_match = |line| pattern.is_match(&without_colours(line));
                 has_match = has_match || without_marker(line).is_some_and(is_match);
             });

@@ -20,7 +20,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(250);
 /// Writes the sizes of one node's logs, with their times, to the node's log index.
 pub struct LogIndexer {
     folder: PathBuf,
-    /// The paths and patterns from `logs`.
+    /// The paths and patterns from the manifest's key `logs`.
     entries: Vec<PathBuf>,
     next_search: Instant,
     /// The known logs, by their paths below `folder`.
@@ -37,7 +37,9 @@ struct SeenLog {
 
 impl LogIndexer {
     pub fn new(system: &dyn System, plan: &NodePlan) -> LogIndexer {
+        // `manners` says how the node's process is run, including which logs it writes.
         let entries = system.manners(plan).logs.into_iter();
+        // The file `log` has the node's standard output and standard error, and is always followed.
         LogIndexer {
             folder: plan.data.with_file_name(""),
             entries: entries.map(|it| plan.data.with_file_name(it)).collect(),

@@ -1,4 +1,5 @@
-//! Compares the lines of the nodes' logs with `log-never`, `log-sometimes` and `log-means`.
+//! Compares the lines of the nodes' logs with `log-never`, `log-sometimes` and `log-means`. Each of
+//! these keys of a manifest lists patterns.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -26,10 +27,13 @@ const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[
 /// The single character for `ESC [`.
 const CSI: char = '\u{9b}';
 
-/// Follows the logs of a group of nodes, and turns matching lines into findings and claims.
+/// Follows the logs of a group of nodes. A line that matches `log-never` or `log-sometimes` becomes
+/// a *finding* for the report. A line that matches `log-means` becomes a *claim*: a term, vote or
+/// decision that is checked against the protocol's invariants.
 pub struct NodeLogs {
     /// The patterns that no log line has matched yet.
     patterns: Vec<(AssertionKind, Pattern)>,
+    /// Turns lines into claims.
     protocol: Arc<ProtocolWatch>,
     logs: Vec<(Node, LogFollower)>,
     /// The files whose next line began before a crash.
@@ -117,12 +121,14 @@ impl NodeLogs {
 
         let mut logs = std::mem::take(&mut self.logs);
         for (node, follower) in &mut logs {
+            // A gap is a place where lines may have been missed, as when a log was truncated.
             let gaps = follower.read(is_last, &mut |line, file, at| {
                 self.match_patterns(*node, line, file, at, findings);
 
                 // Take no claims from a line that a kill has cut off. It may say "term 1" for "term
                 // 12".
                 let is_torn = self.torn_files.remove(file);
+                // The harness writes this marker into the log at each start of the node.
                 if line.ends_with(START_MARKER) {
                     self.protocol.on_start(*node);
                 } else if is_torn {
@@ -152,7 +158,9 @@ impl NodeLogs {
     fn read_compressed_files(&mut self, findings: &Mutex<Findings>) {
         let logs = std::mem::take(&mut self.logs);
         for (node, follower) in &logs {
+            // `false` skips a last line without a line break, which may be cut off.
             follower.read_compressed_files(false, &mut |line, file, at| {
+                // Tell the checks that this line may be from before the node got an empty disk.
                 findings.lock().claims.are_lines_old = true;
                 if !self.torn_lines.contains(line) {
                     self.take_claims(*node, line, file, at, findings);

@@ -19,6 +19,8 @@ pub struct ProtocolWatch {
     pub service: Option<String>,
     meanings: LogMeanings,
     probe: Option<NodeProbe>,
+    /// True for built-in nodes. Their lines have a known prefix, and some of them state the node's
+    /// current term.
     has_term_lines: bool,
     /// The last election that each node has logged since its start.
     elections: Mutex<BTreeMap<Node, Election>>,
@@ -45,6 +47,7 @@ impl ProtocolWatch {
             has_term_lines: false,
             elections: Mutex::default(),
         };
+        // Declare the patterns, so that those that never match are reported.
         for (kind, pattern) in &watch.meanings.0 {
             claims.declare(*kind, pattern.as_str());
         }
@@ -54,8 +57,8 @@ impl ProtocolWatch {
         watch
     }
 
-    /// Returns the watch for the main protocol. No protocol has all kinds of claim, so the patterns
-    /// are not declared.
+    /// Returns the watch for the main built-in protocols, which all log claims in one format. No
+    /// protocol has all kinds of claim, so the patterns are not declared.
     pub fn of_main_protocol() -> ProtocolWatch {
         ProtocolWatch {
             meanings: tribunal_runtime::claims::log_meanings(),
@@ -120,6 +123,7 @@ impl ProtocolWatch {
 
     fn add_election(&self, node: Node, term: u64, at: Instant) {
         let mut elections = self.elections.lock();
+        // This probe only checks that the process runs, and so says nothing about its role.
         if self.probe == Some(NodeProbe::Running) {
             // Without a real probe, only the election of a successor shows that a node no longer
             // leads. Keep only the highest term.
@@ -141,6 +145,7 @@ impl ProtocolWatch {
     /// Records the term that a probe has found as a claim. If the probe found none, adds the term
     /// from the node's log to `status`.
     pub fn on_status(&self, node: Node, status: &mut NodeStatus, findings: &Mutex<Findings>) {
+        // `epoch` is above 0 only if the probe for a leader has passed and captured a term.
         if let Some(pattern) = self.term_pattern()
             && status.epoch > 0
         {

@@ -123,7 +123,8 @@ impl LogFollower {
             }
         }
 
-        // If the current file of the last poll is already deleted, some later files may have been
+        // If the current file of the last poll is already deleted and a new rotated file has
+        // appeared, the log may have rotated several times. The files in between may have been
         // deleted unread.
         for log in self.files.values_mut() {
             if !log.is_rotated && log.is_deleted() {
@@ -244,7 +245,7 @@ impl OpenLog {
     }
 }
 
-/// Returns the paths and patterns in a node's `logs`.
+/// Returns the paths and patterns that the manifest's key `logs` lists for a node.
 pub fn entries_of(system: &dyn System, plan: &NodePlan) -> Vec<PathBuf> {
     let entries = system.manners(plan).logs.into_iter();
     entries

@@ -1,9 +1,9 @@
 //! Collects and reads the files in an output folder of Antithesis's SDKs.
 //!
 //! Several SDKs truncate their file when they open it, and then write at their own position. So
-//! each process gets a file of its own: a lease blocks its `open` until the file has another name,
-//! and a new file waits for the next process. Without leases, a file is moved away as soon as it is
-//! seen.
+//! each process gets a file of its own. A Linux file lease blocks its `open`, and the `LeaseKeeper`
+//! wakes the harness. The harness gives the file another name, and prepares a new one for the next
+//! process. Without leases, a file is moved away as soon as it is seen.
 //!
 //! A named pipe would be simpler, but the SDK for Go gives up if it cannot truncate.
 
@@ -37,7 +37,8 @@ pub enum WriterEnd {
 /// Turns the lines of one program into findings.
 struct LineJudge {
     source: String,
-    /// True if a report may point to a file of this program.
+    /// True if the findings quote a line from a file of this program. The report may then name that
+    /// file, so the folder must be kept.
     has_evidence: bool,
 }
 

@@ -1,5 +1,8 @@
 //! Blocks a process that opens a file for writing, until the harness has moved the file away.
 //!
+//! Antithesis's SDKs all write to one file name, and several truncate the file when they open it.
+//! `sdk_files` uses these leases to give each process a file of its own.
+//!
 //! Source: fcntl(2), "Leases" and "Managing signals".
 
 use std::fs::File;
