@@ -37,6 +37,7 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::FinalReads);
         self.read_everything().await?;
+        // Run the user's last tests only if all faults are healed and the cluster serves again.
         if let Some(tests) = &self.tests
             && self.course.is_well()
         {
@@ -44,7 +45,8 @@ impl Conductor<'_> {
         }
 
         live.run.enter_phase(Phase::Digests);
-        // A disagreement among reads takes priority over any other comparison of replicas.
+        // A disagreement among reads takes priority over any other comparison of replicas. Next
+        // come the states that a third-party system prints with its `digest` command.
         self.course.digests = match agreement {
             Some(disagreement @ Digests::Disagree(_)) => disagreement,
             _ if printed_states::has_replicas(&live.run) => self.compare_printed_states().await,
@@ -52,6 +54,8 @@ impl Conductor<'_> {
             None => digests::compare(&live, self.catch_up_limit()).await,
         };
 
+        // Wait until the traces satisfy the properties that the protocol promises for the end of a
+        // run.
         if self.plan.system.trace && self.course.is_healed() && self.course.recovered.is_some() {
             let (system, limit) = (&self.plan.system, self.plan.recovery_limit());
             self.course.has_met_ends = own_ends::await_ends(&live, system, limit).await?;
@@ -61,6 +65,8 @@ impl Conductor<'_> {
 
     async fn await_agreement(&mut self) -> Option<Digests> {
         let (run, deadlines) = (&self.running.live.run, self.plan.deadlines);
+        // The wait is extended if an overloaded host has taken time from it. `is_made_up` says that
+        // the nodes got that time back, so the host is no excuse.
         let mut extra = ExtraTime::new(&self.machine.log, deadlines);
         let agreement = convergence::await_agreement(run, deadlines, &mut extra).await;
         if extra.is_made_up {
@@ -120,6 +126,8 @@ impl Conductor<'_> {
         }
 
         if self.in_doubt.is_some() {
+            // `blocked_after` is the time that a node in doubt needs to ask all others twice. Allow
+            // at least three times that.
             let limit = self.limit_of_at_least(3 * self.plan.system.blocked_after());
             self.course.termination = in_doubt::await_decisions(cluster, limit).await;
         }
@@ -156,14 +164,16 @@ impl Conductor<'_> {
         if !self.plan.load.workload.is_register() {
             return false;
         }
+        // Under a model weaker than linearizability, a node may rightly be behind, so always read
+        // again. Otherwise do so only after a violation.
         self.plan.checks.has_weaker_model()
             || timeout(LIVE_CHECK_LAG, self.live_check.await_violation())
                 .await
                 .is_ok()
     }
 
-    /// Waits for the pending jobs. Returns `None` if the workload has no jobs, or if the load has
-    /// shown that they cannot run.
+    /// Waits until the background jobs that clients have submitted to a queue are done. Returns
+    /// `None` if the workload has no jobs, or if the load has shown that they cannot run.
     async fn settle_jobs(&self) -> anyhow::Result<Option<Settlement>> {
         let can_run = self.course.is_well()
             && self
@@ -189,10 +199,14 @@ impl Conductor<'_> {
     /// Performs the final reads, and waits for jobs or eventual reads to settle.
     async fn read_everything(&mut self) -> anyhow::Result<()> {
         let run = &self.running.live.run;
+        // If the nodes are failure detectors, they promise to suspect a failed node within some
+        // time.
         let detects = run.system.detects(self.plan.system.nodes);
         let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
-        // After a crash or a lapse in service, a longer wait changes no verdict.
+        // `silence` is how long a client keeps asking a node that serves nothing. A long wait
+        // changes no verdict if a node has crashed, the cluster did not recover (`stuck`), or it
+        // served nothing for too long during the load (a lapse).
         let mut silence = recovery::request_limit(run);
         if self.has_lost_node() || self.course.stuck.is_some() || self.course.lapse().is_some() {
             silence = self.plan.deadlines.after_crash();
@@ -227,7 +241,7 @@ impl Conductor<'_> {
     }
 
     /// Returns the time for which a lagging node may make no progress: at least ten election
-    /// timeouts.
+    /// timeouts. `blocked_after` is two of them.
     fn catch_up_limit(&self) -> Duration {
         // Nodes of a cluster that did not recover are not blamed for being behind.
         if self.course.recovered.is_none() {

@@ -108,8 +108,8 @@ impl Contestants {
         }
     }
 
-    /// Waits for the interval, and then for the gate, so that contests do not pile up while the
-    /// load is off.
+    /// Waits for the interval, and then for the gate that pauses clients, so that contests do not
+    /// pile up while the load is off. A contest involves every node, and the first stands for all.
     async fn await_next_contest(&self, interval: Duration) {
         sleep(interval).await;
         self.run.gate.enter(self.run.plans[0].node).await;
@@ -130,6 +130,7 @@ impl Contestants {
         // decided yet.
         nodes.shuffle(rng);
         for index in nodes.iter().take(rng.random_range(1..=nodes.len())) {
+            // Draws beyond the end are clamped, which makes a read after all changes more likely.
             let place = rng.random_range(1..=operations.len() + nodes.len());
             operations.insert(place.min(operations.len()), (*index, contest.read.clone()));
         }
@@ -155,6 +156,7 @@ impl Contestants {
             return Ok(());
         };
 
+        // After a crash, a client of registers continues under a new process number.
         let process = self.run.continue_process(process);
         let done = self.run.perform(process, &mut *client, &invocation).await?;
 
@@ -177,7 +179,8 @@ impl Contestants {
 
         pool.busy += 1;
         Some(pool.idle.pop().unwrap_or_else(|| {
-            // Vary the index, because the clients of a node may be of two kinds, which alternate.
+            // In some runs, every second client of a node retries its requests. Adding `node_count`
+            // to the index keeps the node, and selects its next client.
             pool.created += 1;
             let node_count = self.run.client_plans().len();
             self.run.client(index + pool.created * node_count)

@@ -1,5 +1,6 @@
 //! Runs the *control* of a failed run: repeats its load or its suite on a fresh system, without
 //! faults, to see whether the clients are to blame. A run that had no fault needs no fresh system.
+//! The *suite* is the user's own test command.
 //!
 //! The control repeats a suite one more time than it passed in the run. It then kills the suite
 //! partway through, at several points, and the suite must pass after each kill.
@@ -33,8 +34,8 @@ use super::{Conductor, pressure, spawn_ticker};
 /// as much to the load.
 const ROUND_TIME: Duration = Duration::from_secs(1);
 
-/// The control does a quarter more operations than the run, because probes and failed requests use
-/// up a quota too.
+/// The control does a quarter more operations than the run. A server may have a quota of requests,
+/// and the run's probes and failed requests used that up too.
 const MARGIN_DIVISOR: u64 = 4;
 
 /// The time by which the pause before the last probe may overrun its deadline.
@@ -45,7 +46,10 @@ impl Conductor<'_> {
     /// is whether they recover once the clients stop.
     pub async fn watch_faultless_hang(&mut self) {
         let run = &self.running.live.run;
+        // `course` has the observations of this run, and `load` the amount of work before its
+        // outage.
         let load = LoadCourse::before_outage(&self.plan, &self.course, &run.meter());
+        // A lapse is a time in which the system served nothing for longer than the recovery limit.
         let (Some(load), Some(lapse)) = (load, find_faultless_hang(&self.plan, &self.course))
         else {
             return;
@@ -82,6 +86,8 @@ impl Conductor<'_> {
             Experiment::Suite(course) => {
                 run.enter_phase(Phase::Load);
                 let tests = self.tests.as_ref().expect("the run had tests");
+                // Check whether the data that earlier or killed executions leave behind makes the
+                // suite fail.
                 tests
                     .try_leftovers(course, self.plan.deadlines.overtime())
                     .await
@@ -97,9 +103,10 @@ impl Conductor<'_> {
         let run = &self.running.live.run;
         let (nemesis, _errors) = create_nemesis(&self.running.live);
 
-        // Halve the recovery limit, because the window of a rate limit may end sooner than it did
-        // in the run.
+        // Halve the recovery limit. If the server limits its rate, it may refuse requests for a
+        // shorter time here than in the run, and that outage must still be noticed.
         run.recovery().set_limit(self.plan.recovery_limit() / 2);
+        // Repeat the run's pressure phase, if it had one: many clients that race for a few keys.
         pressure::apply(&self.plan, run, self.live_check).await?;
         run.enter_phase(Phase::Load);
         let workers = self.spawn_workers();
@@ -119,6 +126,8 @@ impl Conductor<'_> {
         rounds.ends_at_violation = false;
         Box::pin(rounds.run(&mut stage, &mut supply)).await?;
 
+        // A breakdown is a round after which the system did not work. A lapse is one of its
+        // symptoms.
         let Some(breakdown) = own_course.breakdown else {
             return Ok(if stage.has_failed() {
                 ControlOutcome::Failed("a node ended".to_owned())
@@ -136,6 +145,8 @@ impl Conductor<'_> {
         // Stop the clients. An overloaded server then recovers, and a deadlocked one does not.
         drop(workers);
         let watch_end = Instant::now() + time_to_watch(&self.plan, &breakdown.time, run.now());
+        // `has_hung` says that the last requests of the failed run got no response, rather than an
+        // error.
         let can_tell = course.has_hung && watch_end + LAST_PROBE_TIME <= end;
         if can_tell && probes::await_answer(run, watch_end).await.is_err() {
             return Ok(ControlOutcome::Deadlocked);
@@ -172,6 +183,7 @@ impl CalmRounds<'_> {
             (meter.phase(Phase::Load).counts.ok, self.goal.successes),
             (meter.load_writes, self.goal.writes),
         ];
+        // Also require one successful operation, in case the failed run had none.
         counts
             .iter()
             .all(|(done, goal)| *done >= goal + goal / MARGIN_DIVISOR)

@@ -18,13 +18,15 @@ use tribunal_workload::{REST_AFTER_FAILURE, SETTLE_TIME};
 use crate::extra_time::ExtraTime;
 use crate::settling::poll_interval;
 
-/// Waits for the replicas to agree, and compares their final values. Returns `None` if the workload
-/// needs no time to agree.
+/// Waits for the replicas to agree. Returns the result of comparing their final values, or `None`
+/// if the workload needs no time to agree. `extra` extends the wait if the host is overloaded.
 pub async fn await_agreement(
     run: &RunState,
     deadlines: Deadlines,
     extra: &mut ExtraTime<'_>,
 ) -> Option<Digests> {
+    // First, whatever the workload, wait until the reads that should find something do so at every
+    // node. For logs, these poll the last known offsets.
     let awaited = run.workload().awaited_reads();
     let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
     let until = Instant::now() + deadlines.log_catch_up();
@@ -46,6 +48,7 @@ pub async fn await_agreement(
         let asked = Instant::now();
         let Round { held, is_at_rest } = read_all_nodes(run, &probe, deadline).await;
         let has_all_nodes = held.len() == run.client_plans().len();
+        // Report how long these reads took, and whether they found no change.
         extra.note_look(asked.elapsed(), has_all_nodes && held == held_before);
 
         let other = held.iter().find(|(_, value)| *value != held[0].1);
@@ -78,6 +81,8 @@ pub async fn await_agreement(
         sleep(REST_AFTER_FAILURE).await;
     }
 
+    // The checker gives replicas `SETTLE_TIME` after the last update, so the final reads must not
+    // begin sooner.
     sleep_until(began + SETTLE_TIME).await;
     Some(seen)
 }
@@ -97,6 +102,7 @@ pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symp
         } else if held.iter().any(|(_, it)| *it != held[0].1) {
             Symptom::DivergedReplicas
         } else {
+            // A converging workload has a single object, whose key is null.
             return Ok(ReadBack {
                 time: began..run.now(),
                 keys: [Value::Null].into(),
@@ -109,7 +115,7 @@ pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symp
     }
 }
 
-/// The results of one read at each node.
+/// The results of one read at each node. This is unrelated to a round of faults.
 struct Round {
     /// The nodes that responded, with their values.
     held: Vec<(String, Value)>,

@@ -23,8 +23,8 @@ const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
 const ALIGNED_WITHIN: Duration = Duration::from_millis(200);
 const ALIGNED_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The time for which digests may differ. Replicas that merge their states need some rounds of
-/// gossip.
+/// The time for which digests may differ when `have_diverged` checks them during the load. Replicas
+/// that merge their states need some rounds of gossip.
 const DIFFERENT_FOR: Duration = Duration::from_secs(10);
 
 /// Polls the replicas until all have the same position, two differ, or no lagging node makes
@@ -52,6 +52,7 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
             return ended;
         }
         if comparison.is_stuck {
+            // The count selects the node, so that successive operations go to different nodes.
             probes::send_noop(&cluster.run, comparison.noops as usize).await;
         }
         sleep(POLL_INTERVAL).await;
@@ -66,6 +67,7 @@ pub async fn have_diverged(cluster: &LiveCluster) -> bool {
         return false;
     }
 
+    // Pause the clients, and wait briefly for their open operations to end.
     let _pause = run.gate.close(ALIGNED_WITHIN).await;
     let began = Instant::now();
     loop {
@@ -113,7 +115,7 @@ struct DigestPoller {
     timeout: Duration,
     /// The first replica that was seen at each position.
     seen: BTreeMap<u64, Replica>,
-    /// The most advanced position at the first poll.
+    /// The position that lagging nodes must reach: the most advanced one at the first poll.
     goal: u64,
     reached: BTreeMap<String, u64>,
     /// The last time a node came closer to the goal, and the most advanced position then.
@@ -150,6 +152,7 @@ impl DigestPoller {
             self.idle_polls += 1;
         }
 
+        // `stays` is the replica that stays furthest behind, if any has not reached the goal.
         let stays = self.slowest(replicas);
         // Nudge a lagging node with an operation every `NOOP_POLLS` idle polls, until the timeout.
         self.is_stuck = stays.is_some()
@@ -160,7 +163,7 @@ impl DigestPoller {
         let (since, front_then) = self.moved;
         let still = now.saturating_sub(since);
         // Blame a node only if others have advanced meanwhile. A node that has applied nothing may
-        // be a spare.
+        // be a *spare*: one that runs, but is not a member yet.
         if let (Some(stays), Some(ahead)) = (stays.filter(|it| it.applied > 0), ahead)
             && POLL_INTERVAL * self.idle_polls >= self.timeout
             && front > front_then
@@ -172,7 +175,8 @@ impl DigestPoller {
             }));
         }
 
-        // No node can be blamed. Give up after a further limit.
+        // No node can be blamed. After a further limit, give up with `Apart`: the replicas never
+        // reached the same position, so they could not be compared.
         let limit = match stays {
             Some(_) => 2 * self.timeout,
             None => self.timeout.min(ALIGN_TIMEOUT),
