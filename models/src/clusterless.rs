@@ -1,7 +1,8 @@
-//! Models without a cluster: plain states and actions as in TLA+, explored by the same driver.
+//! Models without a cluster: state spaces with plain states and actions, as in TLA+. The same
+//! engines search them as the models of clusters.
 //!
-//! They have no messages, disks or clients, so both granularities are the same. The only valid
-//! bounds are the number of nodes and the model's own settings.
+//! They have no messages, disks or clients, so it makes no difference whether writes to disk are
+//! atomic or staged. The only valid bounds are the number of nodes and the model's own settings.
 //!
 //! | file | content |
 //! |---|---|

@@ -31,7 +31,8 @@ pub struct Exploration {
     pub prefix: Vec<PathStep>,
     /// The properties that are judged, and the goals.
     pub properties: Vec<AboutProperty>,
-    /// The script of a path without steps, if the model is a cluster.
+    /// The script for real processes with only the starts of the nodes, if the model is a cluster.
+    /// The user's steps can be appended to it.
     pub script: Option<Script>,
 }
 
@@ -44,7 +45,8 @@ pub trait ExploredState: Send + Sync {
     /// Takes a step, if there is one with this index.
     fn take(&self, index: usize) -> Option<(ExploredStep, Arc<dyn ExploredState>)>;
 
-    /// The step as a real process would take it, if a node notices the step.
+    /// The step as a real process would take it. `None` if the step is no input to any node, such
+    /// as the loss of a message.
     fn transition(&self, _index: usize) -> Option<Transition> {
         None
     }

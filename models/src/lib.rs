@@ -1,5 +1,8 @@
 //! Model checking: every state of a bounded cluster.
 //!
+//! In the diagram, the *model* is the state space of the cluster, and the *driver* is the code that
+//! runs a search within its limits.
+//!
 //! ```text
 //!   machine (impls/support/machine)      system: clients, ghosts, properties, goals
 //!            \                      /
@@ -105,6 +108,7 @@
 //! | `simulate` | long random paths of larger clusters | [`mod@simulate`] |
 //! | `explorer` | stepping through a model by hand | [`explorer`] |
 //!
+//! The `generator` builds ever wider searches by adding one event or setting at a time.
 //! [`registry`] has all systems by name, and [`clusterless`] has models without a cluster.
 //! `observed.rs` judges properties in the states of a real run.
 //!

@@ -120,7 +120,8 @@ pub struct ObservedProperty {
     pub set_aside: Option<&'static str>,
     /// True if the property has applied to some state or step.
     pub is_tested: bool,
-    /// The property, or `None` for [`LEFT_BEHIND`].
+    /// The property, or `None` for [`LEFT_BEHIND`], which demands that no work stays unfinished. A
+    /// system states that in a method of its own, and not in its list of properties.
     property: Option<AnyProperty>,
 }
 
@@ -175,6 +176,8 @@ impl ObservedJudge {
         };
 
         let mut own = system.properties();
+        // Optional properties are checked only on request. A run checks the clients' history with
+        // its own checker.
         own.retain(|it| !it.is_optional && !matches!(it.check, CheckKind::History(_)));
         let mut properties = Vec::from_iter(own.into_iter().map(|it| observed(spec, it)));
         if has_own_left_behind(spec, Arc::clone(&system), bounds) {
@@ -217,7 +220,9 @@ impl ObservedJudge {
     pub fn find_violation(&mut self, cluster: &ObservedCluster) -> Option<Violation> {
         (0..self.properties.len()).find_map(|place| {
             let is_invariant = self.properties[place].is_invariant();
-            // Skip properties that are not invariants, are set aside, do not apply, or hold.
+            // Skip properties that are not invariants (the first `?`), that are set aside or do not
+            // apply (the second), or that hold (the third). `true` lets the property see the
+            // messages in flight.
             let why = is_invariant
                 .then(|| self.judge(place, cluster, true))??
                 .err()?;
@@ -241,6 +246,7 @@ impl ObservedJudge {
     }
 
     /// Returns whether the model has a path on which none of the messages in flight ever arrives.
+    /// An idle cluster may then have reached its end, so the properties of the end can be checked.
     pub fn may_stay_silent(&self, cluster: &ObservedCluster) -> bool {
         self.links == Links::Lossy || self.links.are_reliable() && cluster.in_flight.is_empty()
     }
@@ -361,11 +367,13 @@ fn has_own_left_behind(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &B
         granularity: Granularity::Staged,
         reductions: Reductions::NONE,
     };
+    // The 0 is the salt for fingerprints.
     let Ok(model) = catch_panic(|| AnyModel::new(system, spec, settings, 0)) else {
         return false;
     };
     let judge = || judge_state(&*model.system, None, &model.start);
     let (_, read) = track_reads(|| catch_panic(judge));
+    // Every judgement counts as reading `FAULTS`, even one that reads nothing.
     read != Parts::FAULTS
 }
 

@@ -31,7 +31,8 @@ pub trait System: Send + Sync {
     /// A description in one sentence.
     fn about(&self) -> &'static str;
 
-    /// The system whose server runs this state machine, if its name differs.
+    /// The name of the larger system of which this one checks a part, if any. For example,
+    /// `zab-election` is a part of `zab`, and has no server of its own.
     fn part_of(&self) -> Option<&'static str>;
 
     /// The bounds of a check when the user gives none.
@@ -50,7 +51,7 @@ pub trait System: Send + Sync {
         false
     }
 
-    /// The reason why the system never spends this budget, if it never does.
+    /// The reason why the system never has events of this kind, such as crashes, if there is one.
     fn lacks(&self, limit: Limit) -> Option<&'static str> {
         let _ = limit;
         None
@@ -80,8 +81,8 @@ pub trait System: Send + Sync {
     /// the search.
     fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report>;
 
-    /// Like [`System::check`], with further options and results. A model without a cluster ignores
-    /// the further options.
+    /// Like [`System::check`], with further options and results. A model without a cluster, which
+    /// is a plain state space as in TLA+, ignores the further options.
     fn search(
         &self,
         options: &CheckOptions,
@@ -104,8 +105,9 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// The configuration of a node within these bounds, as the state machine's own type. `None` if
-    /// no process can follow a script of this system.
+    /// The configuration of a node within these bounds, as the state machine's own type. A real
+    /// process needs it to follow a *script*, the steps of a counterexample. `None` if no process
+    /// can do that for this system.
     fn config(
         &self,
         bounds: &Bounds,
@@ -121,8 +123,9 @@ pub trait System: Send + Sync {
         true
     }
 
-    /// Lets later simulations take their operations from these workloads: in all seeds, or with
-    /// `keeps_plan` in half of them. Returns the names of the workloads that the model supports.
+    /// Lets later simulations take their operations from these workloads. With `keeps_plan`, half
+    /// of the seeds still use the *plan*, the system's own fixed list of operations. Returns the
+    /// names of the workloads that the model supports.
     fn use_workloads(&mut self, all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let _ = (all, keeps_plan);
         Vec::new()
@@ -446,6 +449,7 @@ impl System for SystemSpec {
         announce: &mut dyn FnMut(SocketAddr),
     ) -> CheckResult<()> {
         let mut model = ClusterCheck::new(self, options, None)?.model;
+        // Give each action a description, which the explorer shows.
         model.labels = true;
         serve_explorer(model, options, address, announce)
     }

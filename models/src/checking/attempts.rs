@@ -46,7 +46,8 @@ enum AttemptEnd {
 /// The facts that earlier attempts have learnt about the system.
 #[derive(Clone, Copy)]
 pub(super) struct Lessons {
-    /// False once a message that the system calls dead has had an effect.
+    /// True while the system's declarations of dead messages are trusted and checked. False once
+    /// such a message has had an effect.
     pub(super) judges_dead: bool,
     /// The parts of a state that the system's properties and goals read.
     pub(super) read: Parts,
@@ -114,7 +115,8 @@ fn first_symmetry(options: &CheckOptions, extras: &SearchExtras) -> SymmetryUse 
     let has_room = extras
         .states_max
         .is_none_or(|most| most / 4 >= states_before);
-    // A checkpoint does not store the renamed values (images) that symmetry needs.
+    // Only the depth-first engines compute the fingerprints that symmetry needs. A checkpoint does
+    // not store the renamed values (images) that it needs either.
     if has_room && options.order == Order::DepthFirst && options.checkpoint.is_none() {
         return SymmetryUse::Undecided;
     }
@@ -124,6 +126,7 @@ fn first_symmetry(options: &CheckOptions, extras: &SearchExtras) -> SymmetryUse 
 impl Attempts<'_> {
     fn run(&mut self, progress: OnProgress<'_>) -> CheckResult<AttemptEnd> {
         let (options, extras) = (&self.options, self.extras);
+        // With `None`, clients follow the system's own plan instead of a workload.
         let check = ClusterCheck::build(self.spec, options, None, self.lessons, self.held())?;
         let check = check.with_extras(extras);
 
@@ -133,6 +136,7 @@ impl Attempts<'_> {
         match &self.symmetry {
             SymmetryUse::Undecided => {
                 let states = extras.states_before_symmetry.unwrap_or(USUAL_STATES_BEFORE);
+                // After that many states, the probe tests whether some nodes are interchangeable.
                 model.probe = SymmetryProbe::after(states, &model).map(Arc::new);
             }
             SymmetryUse::With(renamings) => {
@@ -182,6 +186,7 @@ impl Attempts<'_> {
             return Ok(AttemptEnd::NeedsDeadMessages);
         }
 
+        // The surcharge is work that counts against the budget besides the search's own states.
         if extras.has_surcharge {
             outcome.surcharge += self.wasted;
         }
@@ -196,10 +201,13 @@ impl Attempts<'_> {
     /// Chooses how the network stores the messages in flight.
     fn held(&self) -> HeldMessages {
         let bounds = self.options.bounds;
-        // With a limit on the messages in flight, each copy takes room.
+        // Any number of duplicates is `ANY`, but any number of messages in flight is 0. With a
+        // limit on the messages in flight, each copy takes room.
         let is_unlimited = bounds.get(Limit::Duplicates) == ANY && bounds.get(Limit::InFlight) == 0;
         match self.symmetry {
             _ if is_unlimited && self.spec.assumptions.links == Links::Lossy => HeldMessages::AsSet,
+            // A broadcast is ordered by its receivers' names, so renamed nodes would differ unless
+            // their messages are sorted.
             SymmetryUse::With(_) => HeldMessages::ByReceiver,
             _ => HeldMessages::AsSent,
         }

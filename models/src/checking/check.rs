@@ -1,8 +1,14 @@
-//! Checks a system by exploring its model, and reports the result.
+//! Runs one search of a system's *model*, the state space of a bounded cluster, and reports the
+//! result.
 //!
 //! The search is depth-first, which needs little memory but finds long paths. A violation's path is
 //! therefore shortened, first by leaving out steps and then by a bounded breadth-first search.
 //! Every path is replayed without any cache before it is reported.
+//!
+//! A *walk* here is a path with all its states. A *recovery* property demands that the cluster can
+//! reach a good state once faults stop, which takes a small search from each state. A message is
+//! *dead* if the system declares that it can have no more effect. The search drops it, and a
+//! `DeadAudit` verifies the declaration afterwards.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -54,7 +60,7 @@ use crate::steps::model::{AnyModel, Settings};
 pub struct CheckOptions {
     /// The name of a seeded bug.
     pub bug: Option<String>,
-    /// The point at which persists complete.
+    /// The point at which persists, the nodes' writes to disk, complete.
     pub granularity: Granularity,
     /// The bounds of the model.
     pub bounds: Bounds,
@@ -157,6 +163,8 @@ impl<'a> ClusterCheck<'a> {
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
     ) -> CheckResult<Self> {
+        // No earlier attempt at this search has taught anything, and waiting messages keep the
+        // order in which they were sent.
         Self::build(
             spec,
             options,
@@ -227,12 +235,17 @@ impl<'a> ClusterCheck<'a> {
         audit: Option<Arc<DeadAudit>>,
     ) -> AnyModel {
         let mut model = self.model.fresh_copy();
+        // With a surcharge, slow steps count as extra states against the limit.
         let mut stats = SearchStats::with_states_max(extras.states_max, extras.has_surcharge);
+        // A trial tests an unlimited bound, and gives up at the first sign of infinitely many
+        // states.
         stats.is_trial = extras.is_trial;
         model.stats = Arc::new(stats);
         model.audit = audit;
+        // With unlimited duplicates, the network may be a set: a delivered message stays in it.
         model.is_set = model.allows_set();
         if !extras.watched.is_empty() {
+            // Record which of the generator's features, such as a crash and a read, occur together.
             model.meetings = Some(Arc::new(Meetings::of(&extras.watched)));
         }
 
@@ -261,6 +274,7 @@ impl<'a> ClusterCheck<'a> {
 
         let (audit, meetings) = (model.audit.clone(), model.meetings.clone());
         let stats = Arc::clone(&model.stats);
+        // `read` has the parts of a state that the properties are known to read.
         let (system, config) = (self.spec.name, self.run.search_config(self.model.read)?);
         let depth_max = config.depth_max;
         // Stop the search as soon as the system reports a flaw, such as nondeterminism.
@@ -276,8 +290,9 @@ impl<'a> ClusterCheck<'a> {
             self.require_lasting_hashes()?;
         }
 
-        // A search with unlimited duplicates or crashes fails if the system needs their numbers. A
-        // violation still counts, unless the missing numbers may have misled a property.
+        // A search with unlimited duplicates or crashes does not count them. So it fails if the
+        // system depends on such a count. A violation still stands, unless the missing counts may
+        // have misled a property.
         if let Some(why) = stats.needs_numbers()
             && (path.is_none() || why == NeedsNumbers::JudgementCounts)
         {
@@ -293,7 +308,9 @@ impl<'a> ClusterCheck<'a> {
         }
         let dismissed = dismissed.and_then(|path| self.model.verify_path(&path));
 
-        // A limit on states can end the search long before it gets too deep.
+        // A limit on states can end the search long before it reaches `depth_max`, so such a search
+        // is suspicious at a lower depth. That does not apply with unlimited events, which make
+        // long paths normal.
         let is_deep = match stats.is_over_limit() && !self.options.bounds.has_unlimited() {
             true => end.counts.depth > growth::SUSPICIOUS_DEPTH,
             false => end.counts.depth > depth_max,
@@ -319,6 +336,7 @@ impl<'a> ClusterCheck<'a> {
             omissions: self.omissions(&end, audit.as_deref()),
             step_kinds: meetings.as_ref().map_or(0, |it| it.step_kind_count()),
             meetings: meetings.map_or(Vec::new(), |meetings| meetings.sets()),
+            // Lower the bounds to the events that really happened on the fullest paths.
             reached: (end.coverage.most_events).lower(self.options.bounds, &end.coverage.spent),
             dismissed: dismissed.map(|(_, violation)| violation.property),
         })
@@ -437,6 +455,7 @@ impl<'a> ClusterCheck<'a> {
             ..Lessons::NONE
         };
         let (model, _) = build_model(self.spec, self.options, None, None, lessons).ok()?;
+        // With `false`, an impossible step is skipped instead of ending the replay.
         let walk = model.replay(&walk.replay_path(), false);
         Some((model, walk))
     }
@@ -444,6 +463,7 @@ impl<'a> ClusterCheck<'a> {
     fn report(&self, end: &SearchEnd, violations: &[PathViolation]) -> Report {
         let mut report = self.run.report(end, self.properties(end, violations));
         report.from = self.prefix.as_ref().map(|prefix| prefix.name);
+        // Count the states that the searches for recovery paths have visited.
         report.states_on_ways = self.recoveries().map(RecoveryCheck::state_count).sum();
         report.never = self.unused_limits(end);
         if let Some(cache) = &self.model.cache {
@@ -488,6 +508,8 @@ impl<'a> ClusterCheck<'a> {
                 let correct = self.replay_without_bug(&violation.walk);
                 let hint = find_hint(&self.model, &violation.walk, first, correct.as_ref());
                 let faults = name_faults(&self.model, self.spec, &violation.walk, first);
+                // Advice on ruling faults out is for a user's own mistake. A seeded bug is
+                // deliberate.
                 let faults = faults.filter(|_| self.run.bug.is_none());
                 report.hint = with_general_hints([hint, faults], self.spec, name);
                 report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
@@ -497,6 +519,8 @@ impl<'a> ClusterCheck<'a> {
         }
 
         let from = self.options.from.as_deref();
+        // The predefined searches with the same settings and start, and no larger budgets. This
+        // search must reach their goals.
         let comparable = self.spec.comparable_searches(&self.options.bounds, from);
         reports.extend(self.goals(end, exhausted, &comparable));
         reports.extend(self.action_goals(end, exhausted, &comparable));
@@ -518,6 +542,8 @@ impl<'a> ClusterCheck<'a> {
             }
 
             let mut report = PropertyReport {
+                // Every search whose bounds meet a goal's `needs` must reach it. A goal without
+                // needs must only be reached by some search.
                 everywhere: !goal.needs.is_empty(),
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             };
@@ -533,7 +559,9 @@ impl<'a> ClusterCheck<'a> {
     }
 
     /// Returns whether a default search allows more timeouts for a goal than this search does.
-    /// Default searches are not tailored to the protocol, which may do nothing before an election.
+    /// Default searches are those that a protocol gets if it defines none, and are marked
+    /// `is_on_request`. They are not tailored to the protocol, which may do nothing before an
+    /// election.
     fn may_lack_timeouts(&self, needs: &[(Limit, u8)]) -> bool {
         let timers = self.options.bounds.get(Limit::Timers);
         let mut defaults = (self.spec.profiles)()
@@ -561,6 +589,8 @@ impl<'a> ClusterCheck<'a> {
                 has_result && (refused || check == HistoryCheck::Order)
             }
             Some(CheckKind::Recoverable(_)) if self.model.recoveries.is_empty() => false,
+            // The system exempts some states from this property. It was tested only if a step was
+            // due in some state.
             None if name == NO_STUCK_STATE && (self.spec.exemption)(name).is_some() => {
                 end.coverage.has_owed_step
             }
@@ -639,6 +669,8 @@ impl<'a> ClusterCheck<'a> {
     /// Returns the name and the description of each property that this search checks.
     fn judged_properties(&self) -> Vec<(&'static str, &'static str)> {
         let own = self.model.properties.iter().map(|it| (it.name, it.about));
+        // With the reduction, dead messages are dropped and audited. Only without it can a search
+        // deliver them, and check this property.
         let judges_dead = self.model.judges_dead && !self.options.reductions.dead;
         let dead = judges_dead.then_some(ABOUT_DEAD_MESSAGES);
         let mut all: Vec<_> = own.chain(BUILT_IN).chain(dead).collect();
@@ -657,6 +689,7 @@ impl<'a> ClusterCheck<'a> {
     }
 
     pub(crate) fn prefix_steps(&self) -> Vec<PathStep> {
+        // Number the steps from 1, and mark them as part of the prefix.
         let describe = |it: &PrefixRun| it.model.path_steps(&it.walk, 1, true);
         self.prefix.as_ref().map_or(Vec::new(), describe)
     }
@@ -778,6 +811,8 @@ fn build_model(
     let only = known_property(options.property.as_deref(), spec.name, &names)?;
     let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
     model.judges_dead = lessons.judges_dead;
+    // Turn off the shortcuts that the properties could notice, given the parts of a state that they
+    // read.
     let mut model = model.without_revealed(spec, lessons.read);
 
     let from = options.from.as_ref();

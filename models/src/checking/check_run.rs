@@ -1,5 +1,6 @@
-//! The part of a check that all kinds of models share: turns the options into the configuration of
-//! a search, and the end of the search into a report.
+//! The part of a search that is the same for models of clusters and for plain state spaces. It
+//! turns the options into the configuration of a search, and the end of the search into a report.
+//! `check.rs` and `clusterless/system.rs` use it.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -73,7 +74,8 @@ impl<'a> CheckRun<'a> {
     }
 
     /// Returns the configuration of the main search. `read` has the parts of a state that the
-    /// properties are known to read, which decide the shortcuts of the search.
+    /// properties are known to read. A search skips only steps that change none of those parts, so
+    /// a checkpoint must record them.
     pub(crate) fn search_config(&self, read: Parts) -> CheckResult<SearchConfig> {
         let file = self.options.checkpoint.clone();
         let checkpoint = file.map(|file| Checkpoint::new(file, self.named_options(read)));
@@ -209,6 +211,7 @@ impl<'a> CheckRun<'a> {
             verdict: self.verdict(end, &properties),
             states_generated: end.counts.generated,
             states_unique: end.counts.unique,
+            // Only the model of a cluster searches for recovery paths, whose states this counts.
             states_on_ways: 0,
             depth: end.counts.depth,
             time: end.time_before + self.begin.elapsed(),

@@ -63,7 +63,7 @@ impl DeadAudit {
                 .insert(node.clone())
         };
 
-        // Only interned reactions have numbers.
+        // Only interned reactions have numbers, and only they have a cached hash.
         match reaction.content_hash() {
             Some(_) => self.noted.get((), reaction.number(), note),
             None => note(),

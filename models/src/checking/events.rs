@@ -48,8 +48,10 @@ impl MostEvents {
     }
 
     /// Returns the bounds of a search once for each path, lowered to the events of that path.
-    /// States do not count unlimited events, so their bounds stay unlimited if they are among
-    /// `spent`.
+    ///
+    /// States do not count events with an unlimited bound. `spent` has the kinds of events that
+    /// happened anywhere in the search. An unlimited bound stays unlimited if its kind is among
+    /// them.
     pub(crate) fn lower(&self, bounds: Bounds, spent: &[Limit]) -> Vec<Bounds> {
         let mut paths = self.0.clone();
         // Threads find the paths in any order, so sort them for a stable result.
@@ -71,7 +73,8 @@ impl AnyModel {
     /// bounds.
     #[inline]
     pub(crate) fn events_before(&self, state: &AnyCluster) -> EventCounts {
-        // In the middle of a step, a request may yet be refused.
+        // A node that waits for a free choice is in the middle of a step, and may yet refuse a
+        // request. Count nothing here; the state after the choice is counted.
         if self.undecided_node(state).is_some() {
             return EventCounts([0; Limit::ALL.len()]);
         }

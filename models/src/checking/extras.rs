@@ -1,4 +1,7 @@
 //! The options and results of a search that [`crate::CheckOptions`] and [`Report`] lack.
+//!
+//! Most of them serve *generated searches*, which a check builds by itself. It adds *features* to a
+//! small search: kinds of events, such as crashes, or settings.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +12,9 @@ use crate::results::report::Report;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SearchExtras {
-    /// True if recovery properties are left out, unless the options name one.
+    /// True if recovery properties are left out, unless the options name one. Such a property
+    /// demands that the cluster can reach a good state once faults stop, which takes a *recovery
+    /// search* from each state.
     pub skips_liveness: bool,
     /// The number of states after which the search stops, including the states of costly recovery
     /// searches. With one thread, the search always visits the same states.
@@ -28,8 +33,9 @@ pub struct SearchExtras {
 }
 
 impl SearchExtras {
-    /// Frees the components of all states after the search. A search with one thread does that
-    /// anyway. With more threads, the components otherwise stay until the process ends.
+    /// Frees the interned components of all states, such as nodes and messages, after the search. A
+    /// search with one thread does that anyway. With more threads, the components otherwise stay
+    /// until the process ends.
     ///
     /// # Safety
     ///
@@ -60,11 +66,13 @@ pub struct SearchOutcome {
     /// True if the search was stopped for its size or its depth, rather than by time, memory or a
     /// user.
     pub is_too_large: bool,
-    /// The events that happened together on one path, as the bounds lowered to each path that no
-    /// other path exceeds. Empty for a model without a cluster.
+    /// The combinations of events that really happened, as one set of bounds for each maximal path.
+    /// For example, bounds with two crashes and one write mean that some path had all three. Empty
+    /// for a model without a cluster.
     pub reached: Vec<Bounds>,
-    /// A property that a generated search has violated only after dozens of duplicates or crashes, as
-    /// when a counter overflows. The search counts as too large instead.
+    /// A property that a generated search has violated only after dozens of duplicates or crashes,
+    /// as when a counter overflows. Such a path comes from the unlimited bound that the generator
+    /// tried, so the search counts as too large instead.
     pub dismissed: Option<&'static str>,
     /// The extra states that costly steps are charged against the budget.
     pub(crate) surcharge: u64,
@@ -93,11 +101,13 @@ impl From<Report> for SearchOutcome {
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Omissions {
-    /// [`crate::ModelSystem::OWN_BOUND`], if it kept a search from further states.
+    /// The name of the system's own bound ([`crate::ModelSystem::OWN_BOUND`]), such as election
+    /// rounds, if it kept a search from further states.
     pub own_bound: Option<&'static str>,
-    /// [`crate::ModelSystem::UNSEARCHED`].
+    /// The parts of the protocol that its searches leave out ([`crate::ModelSystem::UNSEARCHED`]).
     pub unsearched: Option<&'static str>,
-    /// The [`crate::ModelSystem::weaknesses`] that a search of all properties has not judged.
+    /// The optional properties ([`crate::ModelSystem::weaknesses`]) that a search of all properties
+    /// has not checked.
     pub on_request: BTreeSet<&'static str>,
     /// The reductions that apply to the system, by their names in `docs/reference/model-checking.md`.
     pub reductions: BTreeSet<&'static str>,

@@ -44,6 +44,7 @@ struct SavedOutcome {
     from: Option<&'static str>,
     states_generated: u64,
     states_unique: u64,
+    /// The number of states that the searches for recovery paths have visited.
     states_on_ways: u64,
     depth: u64,
     time: Duration,
@@ -60,8 +61,11 @@ struct SavedOutcome {
     reductions: Vec<&'static str>,
     asymmetry: Option<String>,
     reached: Vec<Bounds>,
+    /// A property that was violated only after dozens of duplicates or crashes, and not reported.
     dismissed: Option<&'static str>,
+    /// The extra states that slow steps are charged against the budget.
     surcharge: u64,
+    /// The bit sets of features, such as a crash and a read, that occurred together in one state.
     meetings: Vec<u64>,
     step_kinds: u32,
 }
@@ -144,7 +148,8 @@ impl SearchJournal {
         }
 
         let outcome = system.search(options, extras, progress)?;
-        // A search that ended on time, on memory or by request could go further next time.
+        // A search that ended on time, on memory or by request could go further next time. A search
+        // that is too large has hit its limit on states or depth, and would do so again.
         let has_ended_by_itself = !outcome.report.is_cut_short || outcome.is_too_large;
         if has_ended_by_itself && outcome.report.violated().next().is_none() {
             self.append(&(key, SavedOutcome::of(&outcome)))
@@ -271,7 +276,8 @@ impl SavedOutcome {
         };
         SearchOutcome {
             report,
-            // A search that was cut short is only saved if it was too large.
+            // A search that was cut short is only saved if it was too large, so `is_too_large`
+            // below follows from `is_cut_short`.
             omissions,
             is_too_large: self.is_cut_short,
             reached: self.reached,

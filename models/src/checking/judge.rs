@@ -37,10 +37,13 @@ pub(crate) const ABOUT_DEAD_MESSAGES: (&str, &str) = (
 impl AnyModel {
     /// Judges a state and updates the counters. Returns whether the state is valid.
     pub(crate) fn visit(&self, state: &AnyCluster) -> bool {
+        // The search is ending anyway. `false` would report a violation.
         if self.is_stopped() {
             return true;
         }
         let verdict = match self.thread_cache() {
+            // The core is the state without its network and budgets. Its hash is the key of the
+            // cache.
             Some(mut cache) => self.cached_verdict(&mut cache, state, StateHash::core(state)),
             None => {
                 self.stats.note_events(self.events_before(state));
@@ -48,6 +51,7 @@ impl AnyModel {
             }
         };
         self.stats.count_state(verdict.goals);
+        // Count the recovery properties that applied to this state, for the report.
         self.count_queries(verdict);
         verdict.is_valid
     }
@@ -63,7 +67,8 @@ impl AnyModel {
         self.judge_all(state, |_| true)
     }
 
-    /// Like [`AnyModel::judge`], but without properties that search for recovery paths.
+    /// Like [`AnyModel::judge`], but without the recovery properties. Those are costly: each
+    /// searches for a path without faults from this state to a good one.
     pub(crate) fn judge_invariants(&self, state: &AnyCluster) -> Option<Violation> {
         self.judge_all(state, |check| !matches!(check, CheckKind::Recoverable(_)))
     }
@@ -107,6 +112,8 @@ impl AnyModel {
                 return recovery.judge(state, || self.is_stopped());
             }
             CheckKind::Cluster => system.judge(property.index, state, &[]).err(),
+            // A check of one node also reads the ghost. So `needs_check` is true if the last action
+            // changed either.
             CheckKind::Node => state
                 .nodes()
                 .filter(|node| !self.is_vouched_for || state.needs_check(*node))

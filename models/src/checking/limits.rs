@@ -12,7 +12,8 @@ pub use self::resident::resident;
 pub use crate::checking::handlers::HandlerWatch;
 
 /// The percentage of the host's memory that a search may use if the user sets no limit. The rest is
-/// for a table that doubles its size; without it, the kernel would kill the process silently.
+/// a reserve for a table that doubles its size. Without that reserve, the kernel would kill the
+/// process silently.
 const MEMORY_PERCENT: u64 = 80;
 
 /// The limit on memory if the user gives none, in bytes. `None` if the host does not report its size.

@@ -1,6 +1,8 @@
-//! Records what happens in a generated search: which features occur together in one state (a
-//! *meeting*), and which kinds of steps are taken. The generator uses this to choose further
-//! searches.
+//! Records what happens in a *generated search*, which a check builds by adding features to a small
+//! search. A *feature* is a setting or a kind of event, such as a crash.
+//!
+//! The record has the features that occur together in one state (a *meeting*), and the kinds of
+//! steps that are taken. The generator uses this to choose further searches.
 
 use std::collections::BTreeSet;
 
@@ -55,6 +57,7 @@ impl Meetings {
             .filter(|it| it.content_hash().is_some());
         if let Some(reaction) = reaction {
             let note = || self.step_kinds.lock().insert(step_kind(state, action));
+            // Run `note` only if this thread has not seen the reaction recently.
             self.noted.get((), reaction.number(), note);
         }
     }
@@ -80,8 +83,8 @@ impl Meetings {
 }
 
 /// Counts the events of one kind on the path from the start of the search to this state. Unlike the
-/// frontier, this counts a failed operation, because an abort can be the very feature that is
-/// watched.
+/// counts in a check's report, this includes failed operations, because an abort can be the very
+/// feature that is watched.
 fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
     if !matches!(limit, Limit::Operations | Limit::Reads) {
         return model.settings.bounds.get(limit) - state.budget.left(limit);
@@ -110,7 +113,8 @@ fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
         ModelStep::Expire { timer, .. } => Some(content_hash(0, &timer)),
         ModelStep::Request { .. } => None,
         ModelStep::Choose { case, .. } => Some(case.into()),
-        // The generator prices faults and disk writes separately.
+        // Faults and disk writes need no kinds. The generator has separate factors for them when it
+        // estimates the cost of a search.
         _ => return 0,
     };
 

@@ -6,10 +6,10 @@
 //! recovery path. A query ends at the first state known to have a path, and remembers its findings,
 //! so the queries from millions of states expand each state only once.
 //!
-//! The budget of a query grows step by step. [`calm`] tries the paths on which the cluster comes to
-//! rest before each timeout, with ever more timeouts. If it finds none, [`exhaustive`] tries all
-//! paths with one timeout of each kind, then two, up to the *grant*: the bounds that the property
-//! allows a recovery. Only the exhaustive search can refute a property.
+//! The budget of a query grows step by step. [`calm`] tries the paths on which all messages arrive
+//! and all writes complete before each timeout, with ever more timeouts. If it finds none,
+//! [`exhaustive`] tries all paths with one timeout of each kind, then two, up to the *grant*: the
+//! bounds that the property allows a recovery. Only the exhaustive search can refute a property.
 //!
 //! # Steps of a recovery path
 //!
@@ -20,8 +20,10 @@
 //!
 //! # Why reductions stay sound
 //!
-//! These arguments apply to a system that vouches for them. Any other system gets only the
-//! shortcuts that its conditions cannot notice ([`crate::reductions::shortcuts`]).
+//! These arguments apply to a system that *vouches* for them, by setting `VOUCHES_FOR_REDUCTIONS`.
+//! Any other system gets only the shortcuts that its conditions cannot notice
+//! ([`crate::reductions::shortcuts`]). A network of lossy links is a *bag* of unordered messages.
+//! With sessions, it has a *lane*, an ordered queue, for each link.
 //!
 //! - *loss*: an undelivered message represents a lost one, but a recovery path could still deliver
 //!   it. So each path starts with an empty bag. Of all states that differ only in lost messages,
@@ -31,13 +33,15 @@
 //! - *no_ops*, *dead*: a delivery without an effect only removes a message from a bag, and nothing
 //!   waits for that.
 //! - *timers*: an expiry without an effect only spends budget, and recovery paths have their own.
-//! - *at_once*: a node whose persist is not reported yet finishes the step on the recovery path,
-//!   and a crash before the report equals one before the step. So a completing persist must not
-//!   make `Recovery::from` false.
+//! - *at_once* completes a persist in the step that requested it, and so skips the state in which
+//!   the node still waits. From that state, a recovery path could complete the persist too, and a
+//!   crash there equals one before the step. So it is enough to judge the later state, provided
+//!   that a completing persist never makes `Recovery::from` false.
 //! - *symmetry*: only one of several states that differ in node names is judged, so the property
 //!   must not depend on names.
 //!
-//! A property that forbids a path (`Recovery::exists`) is only judged with an empty bag.
+//! A property can also forbid a path, if `Recovery::exists` is false. Its queries start with an
+//! empty bag like all others, so it is not judged with messages in flight.
 //!
 //! Recovery paths ignore the bound on messages in flight. If the system stops a search
 //! (`ModelSystem::is_beyond`, counted from the start of the path), a path is neither found nor
@@ -98,11 +102,13 @@ pub(crate) struct RecoveryCheck {
     rules: RecoveryRules,
     /// The model of recovery paths, which has the grant as its bounds and no faults.
     model: AnyModel,
-    /// True if the queried states have the same kind of handles as `model`, and need no interning.
+    /// True if the queried states come from the same cache as `model`, so that their nodes and
+    /// messages need not be interned again.
     is_own: bool,
     /// For the hash of each decided state, whether a recovery path exists.
     known: Arc<ShardedMap<bool>>,
-    /// The verdicts of the start states without a calm path. Shortening asks for them repeatedly.
+    /// The verdicts of the start states without a calm path. The search for a shorter
+    /// counterexample asks for them repeatedly.
     hard_cases: Arc<ShardedMap<PathVerdict>>,
     queries: AtomicU64,
     /// The number of queries that stayed undecided.
@@ -432,6 +438,8 @@ impl RecoveryCheck {
         let at_rest = self.reason_at_rest(state);
         let at_rest =
             at_rest.map(|reason| format!("; when the cluster has come to rest, {reason}"));
+        // `is_of_end` marks a property of the final state, which must hold once faults and requests
+        // have stopped.
         let has_restarts = self.rules.is_of_end && state.halted != 0;
         let restarts = has_restarts.then_some("stopped nodes restart, but ");
         let why = format!(
@@ -467,6 +475,8 @@ impl RecoveryCheck {
         start.reset_budget(&self.model.settings.bounds);
         // Nothing depends on this flag from here on, so give it one value in all states.
         start.had_faults = true;
+        // `touched` marks the nodes that the last action changed. No action leads to this state, so
+        // no node may be skipped.
         start.touched = ALL_TOUCHED;
         start
     }
@@ -481,6 +491,7 @@ impl RecoveryCheck {
             // A restart is modelled as a crash, which needs a budget.
             let once = self.model.settings.bounds.with(Limit::Crashes, 1);
             state.reset_budget(&once);
+            // No unfinished write survives, and the disk is not damaged.
             let restart = self.model.action(&state, ModelStep::crash(node, 0, false));
             state = self.model.successor(&state, &restart);
         }
@@ -506,6 +517,8 @@ fn state_hash(state: &AnyCluster) -> u64 {
 fn is_recovery_step(kind: ActionKind) -> bool {
     use ActionKind::*;
     match kind {
+        // `Tell` lets a node learn the state of a session. `Step` is a step without a more specific
+        // kind.
         Deliver | Expire | Persist | Invoke | Retry | Tell | Tick | Step => true,
         Duplicate | Lose | Crash | Damage | LoseAnswer | Administer | Break | Halt => false,
         Stuck => false,

@@ -1,4 +1,5 @@
-//! Runs a search on one of the engines, enforces its limits, and reports how it ended.
+//! Runs a search on one of the two engines, stateright or Tribunal's own `compact`. Enforces the
+//! search's limits, and reports how it ended.
 //!
 //! stateright calls a search done even after a time-out, and ignores panics of threads that nobody
 //! joins. Here a search is exhaustive only if every thread ended normally and no limit was reached.
@@ -52,7 +53,8 @@ pub(crate) struct StateVerdict {
     pub(crate) is_valid: bool,
     /// A bit set of the goals that the state reaches.
     pub(crate) goals: u16,
-    /// A bit set of the recovery properties that need a path from the state.
+    /// A bit set of the recovery properties that apply to the state. Each has made a *query*: a
+    /// search for a path without faults from here to a good state.
     pub(crate) queries: u32,
 }
 
@@ -74,7 +76,8 @@ pub(crate) trait SearchModel:
     /// The effect of an action, if possible without building the successor.
     type Change: Clone + Send + Sync;
 
-    /// Observations to save with the search, besides the counters.
+    /// Observations to save with the search, besides the counters, such as the results of recovery
+    /// queries.
     type Facts: Serialize + DeserializeOwned;
 
     fn stats(&self) -> &Arc<SearchStats>;
@@ -136,6 +139,8 @@ pub(crate) trait RunningSearch<M: SearchModel> {
     /// Returns the path to a violation, if one was found.
     fn path(&self) -> Option<Vec<M::Step>>;
 
+    /// Lets the engine move fingerprints to disk if memory is short. Called between progress
+    /// reports.
     fn check_memory(&self) {}
 
     /// Called once, after all threads have ended.
@@ -210,7 +215,7 @@ pub struct Progress {
     pub rate: f64,
     /// The memory use of the process, in bytes.
     pub memory: Option<u64>,
-    /// True if the last attempt to save the search failed.
+    /// True if the last attempt to save the search failed, so that its progress is not kept.
     pub is_unkept: bool,
 }
 
@@ -294,7 +299,8 @@ fn supervise<M: SearchModel>(
     if has_panicked {
         return Err(CheckError::Search("a search thread panicked".into()));
     }
-    // The model stops by itself at a limit on states.
+    // The model stops by itself at a limit on states. `Stop` has no variant for that, so it counts
+    // as a request to stop. The caller reads the real reason from `stats`.
     if stats.is_stopped() {
         stop = stop.or(Some(Stop::Asked));
     }

@@ -1,4 +1,5 @@
-//! A model without a cluster, as the engines and `explore` see it.
+//! Lets the engines and `explore` search a model without a cluster: a plain state space, such as a
+//! TLA+ module or a user's `stateright::Model`.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -66,6 +67,8 @@ pub(super) struct PlainSearch<P: StateSpace> {
     pub(super) goals: Arc<[NamedCheck]>,
     /// The only invariant to check; `None` means all.
     pub(super) only: Option<&'static str>,
+    /// The salt for fingerprints. States whose fingerprints collide do not collide with another
+    /// salt.
     salt: u64,
     stats: Arc<SearchStats>,
 }
@@ -124,6 +127,7 @@ impl<P: StateSpace> PlainSearch<P> {
 
     /// Judges and counts a state. Returns whether it is valid.
     fn visit(&self, state: &P::State) -> bool {
+        // The search is ending anyway. `false` would report a violation.
         if self.stats.is_stopped() {
             return true;
         }
@@ -137,6 +141,7 @@ impl<P: StateSpace> PlainSearch<P> {
         StateVerdict {
             is_valid: self.judge(state).is_none(),
             goals: reached.fold(0, |bits, index| bits | 1 << index),
+            // Only clusters have recovery properties, whose searches this counts.
             queries: 0,
         }
     }
@@ -204,6 +209,7 @@ impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
         Some((step, Arc::new((plain.clone(), after))))
     }
 
+    /// There are no nodes, so `explore` shows the lines of the state's description in their place.
     fn nodes(&self) -> Vec<String> {
         self.0.model.describe(&self.1)
     }
@@ -280,6 +286,7 @@ impl<P: StateSpace> SearchModel for PlainSearch<P> {
 
     fn fingerprint(&self, salted: &Self::State) -> StateHash {
         let all = content_hash(salted.salt, &salted.state);
+        // A cluster's `core` leaves out its network and budgets. A plain state has neither.
         StateHash { core: all, all }
     }
 

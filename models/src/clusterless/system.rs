@@ -1,4 +1,5 @@
-//! The check of a model without a cluster, and its report.
+//! Checks a model without a cluster, and builds its report. Such a model is a plain state space,
+//! such as a TLA+ module or a user's `stateright::Model`.
 
 use std::net::SocketAddr;
 use std::ops::ControlFlow;
@@ -68,6 +69,8 @@ impl<P: StateSpace> ClusterlessSystem<P> {
 
         let names = Vec::from_iter(model.invariants().into_iter().map(|(name, _)| name));
         let only = known_property(options.property.as_deref(), self.name, &names)?;
+        // `only` is the single property to check, if the user named one. The salt varies the
+        // fingerprints.
         Ok((run, PlainSearch::new(model, only, options.salt)))
     }
 
@@ -101,6 +104,8 @@ fn search_all<P: StateSpace>(
     let breadth_first = || {
         CheckResult::Ok(SearchConfig {
             order: Order::BreadthFirst,
+            // `Parts::NONE`: only searches of clusters track which parts of a state the properties
+            // read.
             depth_max: u64::MAX,
             ..run.search_config(Parts::NONE)?
         })
@@ -115,6 +120,7 @@ fn search_all<P: StateSpace>(
             return Err(CheckError::Bounds(why));
         }
         let config = SearchConfig {
+            // Several threads could reach a state by a longer path first.
             threads: 1,
             actions_max: Some(actions_max),
             ..breadth_first()?
@@ -217,6 +223,8 @@ impl<P: StateSpace> System for ClusterlessSystem<P> {
             }
         }
 
+        // `depth` counts states, not actions. So it exceeds the bound as soon as a path has used
+        // all its actions.
         let is_cut = (plain.model.actions_max()).is_some_and(|most| end.counts.depth > most as u64);
         for ((name, about), count) in plain.goals.iter().zip(&end.coverage.goals) {
             let mut goal = PropertyReport::goal(name, about, *count, exhausted);

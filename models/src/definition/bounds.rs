@@ -226,8 +226,8 @@ pub struct Profile {
     pub about: &'static str,
     /// True if the search leaves out the recovery properties.
     pub skips_liveness: bool,
-    /// True if a default check leaves the search out, because it widens beyond these bounds by
-    /// itself.
+    /// True if a default check leaves the search out, because the check's generated searches go
+    /// beyond these bounds anyway.
     pub is_on_request: bool,
 }
 
@@ -245,7 +245,7 @@ impl Profile {
         }
     }
 
-    /// Starts the search at a prefix.
+    /// Starts the search behind a prefix: in the state that the prefix's steps lead to.
     pub const fn behind(mut self, prefix: &'static str) -> Self {
         self.from = Some(prefix);
         self
@@ -323,8 +323,9 @@ pub struct Reductions {
     /// is a full network, where loss makes room. Sessions lose messages only by breaking, whatever
     /// this says.
     pub loss: bool,
-    /// A persist completes in its own step where that hides nothing (see [`crate::node`]). Outputs
-    /// behind it then leave immediately, so a full network disables the whole step.
+    /// A persist completes in the step that requested it, where that hides nothing (see
+    /// [`crate::node`]). The outputs that wait for it then leave in that step too. If the network
+    /// has no room for them, the whole step is disabled.
     pub at_once: bool,
     /// Actions without an effect are skipped. A delivery that neither changes the node nor makes it
     /// send anything equals a loss, a crash that changes nothing equals no crash, and a request that

@@ -1,4 +1,5 @@
-//! A node as `explore` draws it: its role, a table of its state, and its log as a row of cells.
+//! A node as `tribunal explore` draws it, the command with which a user steps through a model by
+//! hand. The picture has the node's role, a table of its state, and its log as a row of cells.
 
 use serde::Serialize;
 
@@ -16,9 +17,9 @@ pub struct NodeCard {
     pub fields: Vec<CardField>,
     /// The log, if the protocol has one.
     pub log: Option<Vec<LogCell>>,
-    /// The number of persists that have not completed. The host fills it in.
+    /// The number of writes to disk that have not completed. The explorer fills it in.
     pub pending_persists: usize,
-    /// True if the node has stopped for good. The host fills it in.
+    /// True if the node has stopped for good. The explorer fills it in.
     pub is_halted: bool,
 }
 

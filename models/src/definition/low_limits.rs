@@ -2,9 +2,9 @@
 //! thresholds.
 //!
 //! A store with one key is copied in one step, whatever the limits. So *further clients* write
-//! other keys, and open sessions until older sessions are evicted. Their requests spend the budget
-//! for compactions, and are not in the clients' history. Snapshot Integrity and Replica Agreement
-//! check their effects.
+//! other keys, and open sessions until older sessions are evicted. Their requests are modelled as
+//! an operator's requests, which borrow the budget for compactions and are not in the clients'
+//! history. Snapshot Integrity and Replica Agreement check their effects.
 
 use tribunal_machine::Machine;
 use tribunal_machine::limits::Limits;
@@ -26,8 +26,8 @@ settings! {
 /// entries.
 pub const DRAWN: (&str, &[u8]) = (LIMIT.name, &[0, 0, 0, 1, 1, 2, 4]);
 
-/// Returns the feature for generated searches. With it, the first write fills a queue and a
-/// message.
+/// Returns the setting as a *feature*, which a check adds to small searches to generate further
+/// ones. With it, the first write fills a queue and a message.
 pub fn feature() -> Feature {
     Feature::named(LIMIT.name)
         .setting(LIMIT.name, 1)
@@ -39,8 +39,8 @@ pub fn feature() -> Feature {
 pub struct LowLimits {
     /// The thresholds of each node.
     pub limits: Limits,
-    /// True if only the further clients use sessions. A planned client that lost its session could
-    /// not open another one.
+    /// True if only the further clients use sessions. The ordinary clients follow a fixed plan, so
+    /// they could not open another session if theirs were evicted.
     owns_sessions: bool,
 }
 
@@ -54,7 +54,8 @@ impl LowLimits {
         }
     }
 
-    /// The number of sessions that the further clients need from the start.
+    /// The number of sessions that must be open from the start for the further clients: one, which
+    /// both of their writes share, or none.
     pub fn founding_sessions(self) -> u64 {
         self.owns_sessions.into()
     }
@@ -92,8 +93,8 @@ impl LowLimits {
         self.calls().into_iter().map(administration).collect()
     }
 
-    /// Builds a write to another key. Both writes use one session, so that the earlier write can
-    /// arrive too late.
+    /// Builds a write to another key. Both writes use one session. So a search also covers the case
+    /// that the store sees serial 1 after serial 2, and must refuse it.
     fn write(self, key: u64, serial: u64) -> (Call, String) {
         let session = SessionId(1);
         let call = Call::Execute {

@@ -29,11 +29,15 @@ pub(crate) fn play_prefix(
     check_bounds(settings.bounds, prefix)?;
     let mut relaxed = settings;
     relaxed.bounds = unlimited(settings.bounds);
+    // Turn off the reduction that leaves out losses, so that a prefix can lose a message as a step.
     relaxed.reductions.loss = false;
-    // Scripts only name persists that need a separate action.
+    // Complete harmless persists in the step that requests them, as a search does. A prefix then
+    // has to name only the persists that need a step of their own.
     relaxed.reductions.at_once = true;
     let system = Arc::clone(&base.system);
     let mut model = AnyModel::new(system, spec, relaxed, base.start.salt);
+    // Check the same properties as the search: the only one that the user named, if any, and
+    // whether dead messages have an effect.
     model.only = base.only;
     model.judges_dead = base.judges_dead;
     let mut walk = StatePath::new(&model);
@@ -118,6 +122,8 @@ fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) 
     match pattern {
         // With no outstanding persist, there is nothing to do.
         StepPattern::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
+        // To *settle* some nodes is to deliver their messages and complete their writes until
+        // nothing is left.
         StepPattern::Lose(_) | StepPattern::Settle(..) => {
             let ends_wait = |_: &AnyCluster, action: &Action| pattern.ends_wait(action.step);
             // Repeat until no step matches. The pattern fails if that never happens.
@@ -154,6 +160,7 @@ impl StepPattern {
             (StepPattern::Persist(id), ModelStep::Persist { node, count }) => {
                 *id == node && count == state.node(node).outstanding
             }
+            // A node learns whether its session with a peer is up.
             (StepPattern::Tell(id, other), ModelStep::Tell { node, peer, .. }) => {
                 (*id, *other) == (node, peer)
             }

@@ -1,4 +1,5 @@
-//! Shared parts of systems that replicate the store. Their clients use one key as a register.
+//! Shared parts of the models of Raft, Paxos and Zab, which all replicate the same key-value store.
+//! Their clients use one key as a register.
 //!
 //! All clients use the same key, so that their operations conflict. Each operation has its own
 //! client. If commands may be retried, each also has its own session, which is open from the start.
@@ -27,8 +28,9 @@ pub fn refuses_compaction(after: u8, keep: u8) -> Option<String> {
         .then(|| format!("expected keep to be less than compact-after, found {keep} and {after}"))
 }
 
-/// Returns what may grow in a node that compacts its log every `after` decisions. The register has
-/// one value, so only an uncompacted log grows.
+/// Returns what may grow in a node that compacts its log every `after` decisions (0 for never). The
+/// register has one value, so only the log can grow. If compactions are too rare for a simulation
+/// to see them, the log may grow: that is `Growth::Recoverable`.
 pub fn growth(after: u8) -> Growth {
     // A simulation must see the log shrink several times.
     const OFTEN: RangeInclusive<u8> = 1..=16;
@@ -78,6 +80,8 @@ fn plan_with_reads(
     bounds: &Bounds,
     changes: impl Iterator<Item = (Operation, bool)>,
 ) -> Vec<ClientOp<Operation>> {
+    // The triples are the operation, whether it only reads, and whether it follows the previous
+    // one.
     let change = |(operation, follows)| (operation, false, follows);
     let read = |index| (Operation::Read { key: KEY }, true, index > 0);
     let reads = (0..bounds.get(Limit::Reads)).map(read);
@@ -109,7 +113,8 @@ pub fn adopt(drawn: &WorkloadOp) -> Option<Operation> {
     }
 }
 
-/// Checks that the members in `core` have applied all that their leader has. With `gives_up`, also
+/// Checks that the members in `core`, the nodes that are up and connected, have applied all that
+/// their leader has. `gives_up` says that a leader without a quorum must step down. If so, also
 /// checks that no node that is cut off still leads.
 pub fn left_behind<S: ModelSystem>(
     system: &S,
@@ -120,6 +125,7 @@ pub fn left_behind<S: ModelSystem>(
     if !system.must_progress(cluster, core) {
         return Ok(());
     }
+    // Unlike `shown`, `believed` also returns a node whose outputs still wait for its disk.
     let view = |node: NodeId| system.brief_view(node, cluster.believed(node));
     let leaders = core.iter().copied().filter(|node| view(*node).leads);
     // If several nodes think that they lead, take the one with the highest epoch.
@@ -143,7 +149,8 @@ pub fn left_behind<S: ModelSystem>(
     }
 }
 
-/// The call of the planned operation `index`, with its ticket.
+/// The call of the planned operation `index`, with its *ticket*: the session and serial number by
+/// which the store recognises a retry.
 pub fn call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
     let ticket = (sessions_used(bounds) > 0).then(|| Ticket {
         session: SessionId(index as u64 + 1),
@@ -158,6 +165,7 @@ pub fn call(bounds: &Bounds, index: usize, operation: &Operation) -> Call {
 /// Describes a command of the log in a few words.
 pub fn describe_call(call: &Call) -> String {
     match call {
+        // This call registers a client's session. It has nothing to do with the register.
         Call::Register => "register".to_owned(),
         Call::Other(_) => "something else".to_owned(),
         Call::Execute { operation, .. } => match operation {

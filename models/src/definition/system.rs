@@ -80,8 +80,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    /// The smallest searches in which the system does its work. Generated searches add features to
-    /// each of them. Empty means that they are derived from [`ModelSystem::default_bounds`].
+    /// The smallest searches in which the system does its work. A default check builds *generated
+    /// searches* from them, by adding *features*: kinds of events, such as crashes, or settings.
+    /// Empty means that the bases are derived from [`ModelSystem::default_bounds`].
     fn bases() -> Vec<Profile> {
         Vec::new()
     }
@@ -297,11 +298,13 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// - a property that holds in a state also holds if messages are lost, if a node is not shown
     ///   while it waits for its disk, or if a request was refused or lost in a crash;
     /// - [`Check::Node`] and [`Check::Pair`] read no more than their documentation allows;
-    /// - if [`Machine::forget_outstanding`] is all that the end of a persist does straight after the
-    ///   step that requested it, then it makes no difference whether later inputs come first.
+    /// - a persist that is harmless straight after the step that requested it is also harmless
+    ///   later, whichever inputs come in between. A persist is harmless if its end does no more
+    ///   than [`Machine::forget_outstanding`].
     ///
-    /// With sessions, the last promise has a gap: if a session breaks, its messages no longer wait for
-    /// the disk, so later ones can leave before the persist completes. Only simulations have that.
+    /// With sessions, the last promise has a gap: if a session breaks, its messages no longer wait
+    /// for the disk, so later ones can leave before the persist completes. A search misses that
+    /// case, and only simulations cover it.
     const VOUCHES_FOR_REDUCTIONS: bool = false;
 
     /// Like [`Machine::view`], but callers only read `epoch`, `leads`, `applied` and `digest`.
@@ -403,7 +406,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
 
     /// Returns whether the cluster may stay in this state forever. Called in states where only
     /// faults can still happen and no budget is the cause. While a client waits, or has yet to ask,
-    /// it is also called where this would hold once every message in the bag is lost.
+    /// it is also called in states that would be stuck like that if all messages in flight were
+    /// lost.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.has_served_clients()
     }
@@ -422,8 +426,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The parts of the protocol that its searches leave out, for the report of a valid check.
     const UNSEARCHED: Option<&'static str> = None;
 
-    /// True if every hundredth seed is long. A long seed has about 200 operations, whatever
-    /// [`ModelSystem::draws`] says, and its faults leave time for them.
+    /// True if every hundredth seed, which is one random simulation, is long. A long seed has about
+    /// 200 operations, whatever [`ModelSystem::draws`] says, and its faults leave time for them.
     const HAS_LONG_SEEDS: bool = false;
 
     /// True if the history records the node that answered each operation, for properties about the
@@ -603,9 +607,10 @@ pub struct SeedParams {
     /// Cluster sizes.
     pub nodes: &'static [u8],
     /// Values for the system's own settings, by name; none means its default. Half of the seeds
-    /// also vary the unlisted settings, and then expect progress only if all nodes take part. They
-    /// choose any value that one of the system's profiles has or, if the system has no bases, one
-    /// of [`Setting::other_values`].
+    /// also vary the unlisted settings. Those seeds expect progress only if all nodes take part,
+    /// since a setting may change how many failures the system tolerates. They choose any value
+    /// that one of the system's profiles has or, if the system has no bases, one of
+    /// [`Setting::other_values`].
     pub settings: &'static [(&'static str, &'static [u8])],
     /// The maximum number of writes: at least 5, and at most 32 together with the reads.
     pub operations_max: u8,
@@ -861,8 +866,8 @@ pub enum Check<S: ModelSystem> {
 /// timers, and is not covered.
 #[derive(Debug)]
 pub struct Recovery<S: ModelSystem> {
-    /// The states that must be able to recover. They are tested with full budgets and possibly an
-    /// empty bag. A completing persist must not make this false.
+    /// The states that must be able to recover. They are tested with full budgets, and possibly
+    /// with all messages in flight lost. A completing persist must not make this false.
     pub from: fn(&S, &Cluster<S>) -> bool,
     /// The states that the path must reach.
     pub to: fn(&S, &Cluster<S>) -> bool,
@@ -871,12 +876,14 @@ pub struct Recovery<S: ModelSystem> {
     /// Derives the budgets of the path from those of the check. Limits on faults and administration
     /// are ignored. The result must not change the configuration of any node.
     ///
-    /// A refutation tries every path within these budgets, so keep them small. A path that
-    /// satisfies the property may exceed the budget of any event that is granted at all.
+    /// A refutation tries every path within these budgets, so keep them small. The quick search for
+    /// a path that satisfies the property is more generous: it may repeat any event whose budget is
+    /// above zero.
     pub grant: fn(Bounds) -> Bounds,
     /// True if nodes that stopped for good first restart from their disks.
     pub repairs: bool,
-    /// True if a path must exist; false if no path may exist.
+    /// True if a path must exist. False if no path may exist, as for a blocked participant of
+    /// two-phase commit, which must not be able to decide.
     pub exists: bool,
 }
 
@@ -928,8 +935,8 @@ pub struct Prefix<S: ModelSystem> {
     pub nodes: u8,
     /// The operations and reads of the plan that the prefix needs.
     pub needs: &'static [(Limit, u8)],
-    /// The steps. They are real actions with unlimited budgets; if one is impossible, the prefix is
-    /// refused.
+    /// The steps, also called *cues*. They are real actions with unlimited budgets; if one is
+    /// impossible, the prefix is refused.
     pub cues: Vec<PrefixStep<S::Machine>>,
 }
 

@@ -202,6 +202,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
 
     /// Like [`Votes::votes_of`], but only for the slots after `slot`.
     pub fn votes_after(&self, slot: u64, node: NodeId) -> impl Iterator<Item = (u64, B)> {
+        // `after` skips the leading entries for which the predicate holds.
         let later = self.ballots.after(move |(other, _)| *other <= slot);
         let voted = later.filter(move |(_, votable)| votable.voters.contains(node));
         voted.map(|(slot_and_ballot, _)| *slot_and_ballot)
@@ -265,7 +266,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Votes<B, V> {
     }
 }
 
-/// A ghost that contains votes.
+/// A *ghost*, a model's record of past events, that contains votes.
 pub trait Voting: Clone {
     /// The ballot.
     type Ballot: Copy + Ord + Debug;
@@ -294,7 +295,7 @@ impl<B: Copy + Ord + Debug, V: Clone + Eq + Debug> Voting for Votes<B, V> {
 
 /// Records events in a ghost and checks the invariants. Copies the ghost only if something changes.
 pub struct Ledger<'a, 'g, G: Voting> {
-    /// The ghost.
+    /// The ghost, behind a reference that copies it on the first write.
     pub ghost: &'a mut Draft<'g, G>,
     /// The quorums.
     pub quorums: &'a Quorums,
@@ -363,8 +364,8 @@ impl<G: Voting> Ledger<'_, '_, G> {
         }
     }
 
-    /// Records that a node learned a decision that it no longer shows. Integrity: the slot has a
-    /// chosen value.
+    /// Records that a node learned a decision whose value it has already compacted away. Integrity:
+    /// the slot has a chosen value.
     pub fn learn_unseen(&mut self, slot: u64, learner: NodeId) {
         let votes = self.ghost.votes();
         if votes.learned.contains_key(&slot) {

@@ -45,7 +45,10 @@ pub(super) struct SavedSearch<N> {
     /// The number of fingerprints that follow, if any state waits.
     pub(super) stored: u64,
     pub(super) depth: u64,
+    /// The counters, and two bit sets of limits: those that disabled an action, and those whose
+    /// events happened.
     pub(super) stats: (LocalCounts, [u32; 2]),
+    /// The model's own observations, such as the results of its liveness checks.
     pub(super) facts: N,
     pub(super) stacks: Vec<SavedStack>,
 }

@@ -52,8 +52,14 @@ struct HashedDelta {
 /// Observations to save with the search, besides the counters.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedFacts {
+    /// Two flags: whether a client ever received a result that could be wrong, and whether one was
+    /// ever refused.
     answer_flags: [bool; 2],
+    /// The kinds of messages by their hashes, each with its name and whether any node reacted to
+    /// it.
     kinds: BTreeMap<u64, (String, bool)>,
+    /// The findings of each *recovery* property, which demands a path to a good state once faults
+    /// stop.
     recoveries: Vec<SavedRecovery>,
     events: MostEvents,
 }
@@ -72,6 +78,7 @@ impl Default for ThreadCache {
 }
 
 impl SearchModel for AnyModel {
+    /// A step, and whether its responses are lost.
     type Step = (ReplayStep, bool);
     type Cache = ThreadCache;
     type Change = NetworkDelta;
@@ -113,7 +120,8 @@ impl SearchModel for AnyModel {
         if self.may_expand(state) {
             self.cached_actions(cache, state, hash.core, actions);
         }
-        // If the network is a set, a delivery that only adds messages is the only action taken.
+        // If the network is a set, a delivery that only adds messages is the only action taken. The
+        // state after it can do all that this state can, so nothing is missed.
         if self.is_set {
             self.prefer_additions(state, actions, |action| {
                 let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
@@ -131,6 +139,7 @@ impl SearchModel for AnyModel {
         mut each: impl FnMut(StateHash, NetworkDelta),
     ) {
         self.prefetch_deltas(cache, hash.core, actions);
+        // The *twins* of a state are its copies with renamed nodes.
         let mut twins = self.symmetry.as_ref().map(|it| it.hashes(state));
         for action in actions {
             cache.counts.actions[action.kind() as usize] += 1;
@@ -250,6 +259,7 @@ impl AnyModel {
         core: u64,
     ) -> StateVerdict {
         self.stats.spend_state();
+        // With unlimited duplicates or crashes, end the search if messages pile up.
         self.require_few_messages(state);
         let events = self.events_before(state);
         if cache.events.add(events) {
@@ -258,6 +268,7 @@ impl AnyModel {
         if let Some(meetings) = &self.meetings {
             meetings.note(self, state);
         }
+        // Once the search is large, the probe tests whether some nodes are interchangeable.
         if let Some(probe) = &self.probe {
             probe.count_state(self);
         }
@@ -267,6 +278,7 @@ impl AnyModel {
         let mut can_cache = true;
         let verdict = *cache.verdicts.get(core, || {
             let (mut verdict, lasts) = self.evaluate(state);
+            // With symmetry, also judge the twins. `&` does that even if `lasts` is false.
             can_cache = lasts & symmetry.is_none_or(|it| it.compare_verdict(state, &mut verdict));
             verdict
         });
@@ -277,7 +289,8 @@ impl AnyModel {
         verdict
     }
 
-    /// Counts a query for each recovery property that needed a path from the state.
+    /// Counts a *query*, a search for a path to a good state, for each recovery property that
+    /// applied to the state.
     pub(crate) fn count_queries(&self, verdict: StateVerdict) {
         if verdict.queries > 0 {
             let all = self.recoveries.iter().flatten().enumerate();
@@ -296,6 +309,7 @@ impl AnyModel {
         });
         self.note_read(read);
         if self.settings.bounds.has_unlimited() {
+            // End the search if a property has read a count that unlimited bounds do not keep.
             self.require_no_counts(state, read);
         }
 
@@ -320,7 +334,8 @@ impl AnyModel {
         }
 
         // A limit on states alone does not bound the memory: a node can take kilobytes, and
-        // recoveries can reach far more ghosts than the search has states.
+        // recoveries can reach far more ghosts (records of past events) than the search has states.
+        // So newly interned memory counts as extra states, the *surcharge*.
         if let Some(cache) = &self.cache {
             let unpaid = cache.take_unpaid_states();
             if unpaid > 0 {
@@ -361,7 +376,8 @@ impl AnyModel {
     fn delta_key(&self, core: u64, action: &Action) -> Option<u64> {
         self.cache.as_ref()?;
         let reaction = action.reaction.as_ref()?.number();
-        // The condition of a rule may read any part of the state.
+        // A *rule* is a property of a single step. The condition under which it applies may read
+        // any part of the state.
         if action.breaks_rule() {
             return None;
         }

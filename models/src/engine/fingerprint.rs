@@ -32,10 +32,13 @@ pub(super) struct HashDelta {
 
 /// The first of the positions that salt the components. A node's position is its number, from 1.
 const HISTORY: u64 = 1 << 8;
+/// The record of past events that properties read.
 const GHOST: u64 = 2 << 8;
 const FAULTS: u64 = 3 << 8;
+/// The violation that the last step has found, if any.
 const BROKEN: u64 = 4 << 8;
 const MESSAGE: u64 = 5 << 8;
+/// The ordered queue of one link, in a network with sessions.
 const LANE: u64 = 6 << 8;
 const BUDGET: u64 = 7 << 8;
 
@@ -76,6 +79,7 @@ impl StateHash {
         let salted = SaltedHasher(state.salt);
         // `rest` is the change outside the core: first the network, then the spent budget.
         let mut rest = match traffic {
+            // The bit set of removed messages is empty.
             NetworkDelta::Removed(0) => difference.sent,
             NetworkDelta::Removed(gone) => {
                 let gone = set_bits_descending(*gone).map(|slot| state.network.at(slot));

@@ -1,4 +1,5 @@
-//! The states that wait to be expanded, for the engine `compact`.
+//! The states that wait to be expanded in `compact`, Tribunal's own search engine. *Frontier* has
+//! its usual meaning from graph search here.
 //!
 //! Each thread has its own stack. A thread without work takes the older half of another's stack,
 //! which leads to the most work.
@@ -51,6 +52,7 @@ impl<S> WorkStack<S> {
         let PendingState { state, hash, depth } = self.waiting.pop()?;
         // Backtrack to the state's predecessor.
         self.trail.truncate(depth - 1);
+        // `all` is the hash of the whole state.
         self.trail.push(hash.all);
         Some((state, hash))
     }

@@ -1,4 +1,4 @@
-//! The model as stateright's depth-first search gets it.
+//! Wraps the state space of a system, the *model*, for stateright's depth-first search.
 //!
 //! stateright keeps the visited and the waiting states, shares them among its threads, asks for the
 //! judgement of each state, and finds the path to a violation. It asks for every successor and
@@ -50,6 +50,8 @@ struct ThreadState<M: SearchModel> {
     cache: M::Cache,
     /// The actions of one state. Empty between states.
     actions: Vec<M::Action>,
+    /// For each action, the successor's fingerprint, and the difference from which the successor
+    /// can be built.
     changes: Vec<(StateHash, M::Change)>,
     /// The fingerprints of the successors that this thread recently gave to stateright.
     handed_over: RecentHashes,
@@ -111,6 +113,7 @@ impl<M: SearchModel> HashedModel<M> {
 
     /// Judges and counts a state. Returns whether it is valid.
     fn visit(&self, hashed: &StateWithHash<M::State>) -> bool {
+        // The search is ending anyway. `false` would report a violation.
         if self.model.stats().is_stopped() {
             return true;
         }
@@ -156,6 +159,7 @@ impl<M: SearchModel> Model for HashedModel<M> {
 
         self.model.list_actions(cache, state, *hash, actions);
         let keep = |next: StateHash, change| {
+            // `all` is the hash of the whole state.
             handed_over.prefetch(next.all);
             changes.push((next, change));
         };
@@ -204,7 +208,8 @@ impl<M: SearchModel, C: Checker<HashedModel<M>>> RunningSearch<M> for DepthFirst
 
     fn counts(&self) -> StateCounts {
         StateCounts {
-            // stateright's count lacks the successors that were not built again.
+            // stateright's count lacks the successors that were not built again. Count the first
+            // state, and one successor for each action.
             generated: 1 + self.0.model().model.stats().action_count(),
             unique: self.0.unique_state_count() as u64,
             depth: self.0.max_depth() as u64,

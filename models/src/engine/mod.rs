@@ -1,5 +1,9 @@
 //! The two engines of a depth-first search. The default is stateright, which gets the model through
-//! `hashed_model.rs`. The other, `compact`, is a loop of our own that can use the disk:
+//! `hashed_model.rs`. The other, `compact`, is a loop of our own that can use the disk.
+//!
+//! That loop takes the latest state from the *frontier*, the states that wait to be expanded, and
+//! checks its properties (*judge*). It computes the *change* that each action makes, and builds
+//! only the successors that it has not visited:
 //!
 //! ```text
 //!   frontier --latest--> judge --> actions --> changes --new ones--> build --> frontier
@@ -167,6 +171,7 @@ impl<M: SearchModel> RunningSearch<M> for CompactSearch<M> {
 impl<M: SearchModel> SearchShared<M> {
     fn first_stack(&self) -> WorkStack<M::State> {
         let (first, hash) = self.first_state();
+        // `open` locks the table for inserting. `all` is the hash of the whole state.
         self.visited.open().insert(hash.all);
         self.generated.store(1, Ordering::Relaxed);
         let mut stack = WorkStack::new();
@@ -179,6 +184,7 @@ impl<M: SearchModel> SearchShared<M> {
         let Some(checkpoint) = &self.checkpoint else {
             return Ok(None);
         };
+        // `Facts` are the model's own observations, such as the results of its liveness checks.
         let Some(saved) = checkpoint.read::<M::Facts>(&mut self.visited)? else {
             return Ok(None);
         };

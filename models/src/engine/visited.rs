@@ -114,6 +114,8 @@ impl VisitedSet {
         self.count.load(Ordering::Relaxed)
     }
 
+    /// Restores the count of a resumed search. The stored fingerprints may contain duplicates, so
+    /// it does not follow from them.
     pub(super) fn set_len(&self, count: u64) {
         self.count.store(count, Ordering::Relaxed);
     }
@@ -149,7 +151,8 @@ impl VisitedSet {
         let slots = (count as usize >> SEGMENT_BITS) / 2 * 3 + table.slots_min;
         let bytes = (slots << SEGMENT_BITS) * size_of::<u64>();
         let spilled = table.spilled.as_mut();
-        // The rest of the search is still to be read and needs room too.
+        // Leave as much memory again for the waiting states, which are rebuilt afterwards. If that
+        // does not fit, the fingerprints go straight to a file.
         if let Some(spilled) = spilled.filter(|it| it.exceeds_limit(2 * bytes)) {
             return spilled.fill(count, next);
         }
@@ -182,7 +185,8 @@ impl VisitedTable {
 
     /// Grows the full segments, or moves all fingerprints to a file if memory is short.
     fn make_room(&mut self) -> io::Result<()> {
-        // Growing takes half as much again, and the last segment exists twice meanwhile.
+        // Growing takes half as much memory again. Meanwhile the last of the four segments exists
+        // twice, which adds a quarter.
         let slots = self.segments.iter().map(|it| it.slots.len());
         let bytes = slots.sum::<usize>() * size_of::<u64>();
         let more = match self.segments.iter().any(TableSegment::is_full) {

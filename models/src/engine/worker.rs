@@ -1,5 +1,6 @@
 //! The loop of one worker thread in the engine `compact`: takes states from a stack, judges them,
-//! and pushes their new successors.
+//! and pushes their new successors. Stacks come from the `Frontier`, the shared pool of states that
+//! wait to be expanded.
 
 use std::sync::atomic::Ordering;
 use std::time::Instant;
@@ -10,7 +11,8 @@ use super::visited::VisitedGuard;
 use super::{SearchShared, StateHash};
 use crate::checking::search::SearchModel;
 
-/// The number of states that a thread expands before it releases the table and shares work.
+/// The number of states that a thread expands before it shares work, and releases the table of
+/// visited states. The table can grow only while no thread holds it.
 const BATCH: usize = 256;
 
 /// The limit on the successors of a batch, except for its last state. The table must have room for
@@ -57,7 +59,10 @@ impl<M: SearchModel> SearchShared<M> {
             self.model.stats().note_depth(stack.trail().len());
             let verdict = self.model.judge(&mut own.cache, &state, hash);
             if !verdict.is_valid {
+                // Count the state and its goals. A valid state is counted only below, because it
+                // may yet be put back.
                 self.model.count(&mut own.cache, verdict);
+                // The trail has the fingerprints on the path to this state.
                 self.violation.get_or_init(|| stack.trail().clone());
                 continue;
             }
@@ -96,6 +101,7 @@ impl<M: SearchModel> SearchShared<M> {
     ) -> u64 {
         let (cache, actions, changes) = (&mut own.cache, &mut own.actions, &mut own.changes);
         let push = |hash: StateHash, change| {
+            // `all` is the hash of the whole state.
             let is_known = own.latest.test_and_set(hash.all);
             // Prefetch all slots before the first is needed, since memory is slow.
             if !is_known {
@@ -123,6 +129,8 @@ struct WorkerState<M: SearchModel> {
     /// Both are empty between states.
     actions: Vec<M::Action>,
     changes: Vec<(StateHash, M::Change, bool)>,
+    /// The fingerprints that this worker has seen recently. They save look-ups in the large shared
+    /// table.
     latest: RecentHashes,
 }
 

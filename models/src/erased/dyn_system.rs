@@ -54,8 +54,10 @@ pub(crate) struct SystemSpec {
     pub(crate) server_settings: fn() -> &'static [(&'static str, u8)],
     pub(crate) features: fn() -> Vec<Feature>,
     pub(crate) generated_states: Option<u64>,
+    /// The name of the system's own bound on a search, such as `rounds`.
     pub(crate) own_bound: &'static str,
     pub(crate) unsearched: Option<&'static str>,
+    /// True if bounds from the command line apply to each predefined search.
     pub(crate) bounds_are_for_all: bool,
     pub(crate) settings: fn() -> &'static [Setting],
     pub(crate) bugs: fn() -> &'static [Bug],
@@ -85,7 +87,8 @@ impl SystemSpec {
         Self::converted::<S, S>()
     }
 
-    /// Builds a spec with the metadata of `S`, and the nodes, prefixes and judgements of `W`.
+    /// Builds a spec with the metadata of `S`, and the nodes, prefixes and judgements of `W`. `S`
+    /// is a part of `W`, such as only the elections of Zab, and shares its compiled code.
     pub(crate) fn converted<S: ModelSystem, W: ModelSystem + From<S>>() -> Self {
         SystemSpec {
             name: S::NAME,
@@ -165,7 +168,8 @@ impl SystemSpec {
         };
         let wanted = chosen(bounds);
 
-        // A prefix may use up the first writes, and a setting may make them fail.
+        // A prefix may use up the first writes, and a setting may make them fail. A goal may then
+        // take as many writes as the predefined search has, so this search must allow those too.
         let is_plain = from.is_none() && wanted == chosen(&(self.default_bounds)());
         let mut drives = DRIVES.to_vec();
         if !is_plain {
@@ -283,7 +287,8 @@ pub(crate) trait DynHandler: Send + Sync {
     /// Returns a stepper, which changes nodes in place, for a cluster that keeps no earlier state.
     fn stepper(self: Arc<Self>) -> Box<dyn DynStepper>;
 
-    /// The starts of all nodes for a script, and of their sessions if they have any.
+    /// The starts of all nodes, and of their sessions if they have any, for a *script*: a path that
+    /// real processes can follow.
     fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition>;
 
     /// Like [`DynHandler::react`], but describes the step for a script.
@@ -314,7 +319,8 @@ pub(crate) trait DynStepper {
         effects: &mut StepEffects,
     );
 
-    /// Observes the last reaction. Also returns whether the ghost may have changed.
+    /// Shows the last reaction to the *ghost*, the system's record of past events. Also returns
+    /// whether the ghost may have changed.
     fn observe(
         &self,
         ghost: &mut AnyValue,
@@ -380,8 +386,11 @@ pub(crate) enum AnyInput<'a> {
     Message(&'a Shared<AnyEnvelope>),
     /// The index of the timer among those that are set.
     Expire(u8),
+    /// This number of the oldest outstanding writes completes.
     Persist(u8),
+    /// A crash, which this number of the oldest outstanding writes survives.
     Crash(u8),
+    /// Like `Crash`, and the data outside the journal is damaged.
     Damage(u8),
     LoseFolder,
     /// The operation, and the number of earlier requests for it.
@@ -398,6 +407,7 @@ pub(crate) enum AnyInput<'a> {
 
 /// A node's reaction to an input, before it is interned.
 pub(crate) struct RawReaction {
+    /// The node after the reaction; `None` if it is unchanged.
     pub(crate) node: Option<AnyNode>,
     /// True if durable state changed, even temporarily.
     pub(crate) wrote: bool,
@@ -470,9 +480,11 @@ pub(crate) trait DynObserver: Send + Sync {
     ) -> FirstViolation;
 
     /// Returns two flags: whether a client ever received a result that could be wrong, and whether
-    /// a client was ever refused.
+    /// a client was ever refused. Without these, the report calls the properties of histories not
+    /// tested.
     fn answer_flags(&self) -> [bool; 2];
 
+    /// Restores the flags of a search that is resumed from a checkpoint.
     fn restore_flags(&self, flags: [bool; 2]);
 
     /// Judges the complete history, to verify the incremental judgement.
@@ -508,6 +520,7 @@ pub(crate) struct ClientEvents<'a> {
     pub(crate) forgot: bool,
     pub(crate) request: Option<usize>,
     pub(crate) outputs: &'a [AnyOutput],
+    /// True if the step's responses do not reach their clients.
     pub(crate) answer_lost: bool,
     /// True if a long history is judged later, because each verdict takes a search of its own.
     pub(crate) defers_long_history: bool,
@@ -533,8 +546,10 @@ pub(crate) trait DynJudge: Send + Sync {
 
     fn shows(&self, feature: &str, state: &AnyCluster) -> bool;
 
+    /// Returns whether the recovery property at `index` demands a path from this state.
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool;
 
+    /// Returns whether this state is a target of the recovery property at `index`.
     fn is_to(&self, index: usize, state: &AnyCluster) -> bool;
 
     fn may_end(&self, state: &AnyCluster) -> bool;
@@ -595,7 +610,9 @@ pub(crate) enum CheckKind {
 pub(crate) struct RecoveryRules {
     pub(crate) goal: &'static str,
     pub(crate) grant: fn(Bounds) -> Bounds,
+    /// True if nodes that stopped for good restart first.
     pub(crate) repairs: bool,
+    /// True if a path must exist; false if no path may exist.
     pub(crate) exists: bool,
     /// True if the property is about the final state ([`crate::ModelSystem::end_check`]), so that
     /// clients send nothing on its paths.
@@ -655,11 +672,13 @@ pub(crate) enum StepPattern {
     Deliver(MessageFilter),
     Lose(MessageFilter),
     Persist(NodeId),
+    /// The first node learns whether its session with the second is up.
     Tell(NodeId, NodeId),
     Request(usize, NodeId),
     /// Exactly this step, or `None` if no such step exists.
     Exact(Option<ModelStep>),
-    /// Settles these nodes. Matching messages stay, and with sessions everything queued behind
-    /// them.
+    /// Delivers the messages between these nodes and completes their writes, until nothing is left.
+    /// Matching messages stay, and with sessions everything queued behind them. The timer, if any,
+    /// expires when nothing else is possible.
     Settle(Vec<NodeId>, MessageFilter, Option<TimerName>),
 }

@@ -1,7 +1,8 @@
 //! Values whose types only their system knows.
 //!
-//! The model is compiled only once, for all systems. It stores and compares these values without
-//! knowing their types, and reads the facts it needs from a label.
+//! The code that searches and simulates clusters is compiled only once, for all systems. It stores
+//! and compares these values without knowing their types, and reads the facts it needs from a
+//! label.
 
 use std::any::Any;
 use std::fmt::{self, Debug};

@@ -1,5 +1,6 @@
-//! Implements the model's traits with a system's own types. This code is compiled for every system,
-//! so it is kept small.
+//! Implements the type-erased traits of `dyn_system.rs`, through which searches and simulations
+//! call a system, with that system's own types. This code is compiled for every system, so it is
+//! kept small.
 
 mod describe;
 mod judge;
@@ -24,18 +25,21 @@ pub(crate) struct TypedSystem<S: ModelSystem> {
     bug: Option<&'static str>,
     configs: Vec<<S::Machine as Machine>::Config>,
     clocks_at_start: Vec<Clock>,
+    /// The fixed list of operations that clients may request.
     plan: Vec<ClientOp<S::Operation>>,
+    /// The requests that an operator may send, such as for a compaction.
     administration: Vec<Administration<S::Machine>>,
     properties: Vec<Property<S>>,
     /// For each property, the condition under which it applies, if it has one.
     conditions: Vec<Option<Condition<S>>>,
     /// For each property, its check of the final state, if it is about the final state.
     end_checks: Vec<Option<EndCheck<S>>>,
-    /// The number of properties that are always checked. The weaknesses follow them in
-    /// `properties`.
+    /// The number of properties that are always checked. They are followed in `properties` by the
+    /// *weaknesses*, which are checked only if the user names them.
     required_count: usize,
     goals: Vec<Goal<S>>,
-    /// True if a client ever received a result that could be wrong.
+    /// True if a client ever received a result that could be wrong, such as a read's value, unlike
+    /// a write's acknowledgement. Without one, the report calls linearizability not tested.
     has_result: AtomicBool,
     /// True if a client ever learned that an operation failed.
     refused: AtomicBool,
@@ -84,6 +88,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 client: system.client_of(index),
                 operation: system.adopt(index, drawn)?,
                 read: drawn.is_read,
+                // No other operation has to be invoked first.
                 follows: None,
             })
         };

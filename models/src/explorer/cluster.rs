@@ -1,8 +1,13 @@
-//! The states of a cluster, for stepping by hand.
+//! The states of a cluster, for stepping by hand in `tribunal explore`. A *model* here is the state
+//! space of the cluster under some bounds and reductions.
 //!
 //! A user may take every step that a check or a simulation could take, so the steps come from a
-//! model without budgets and almost without reductions. Searches for a goal use the model of a
-//! check. They cannot restart, so they only take the shortcuts that the system has vouched for.
+//! model without budgets and almost without reductions.
+//!
+//! A user may also ask for a path to a *target*: a goal, or a violation of a property. That search
+//! uses the model of a check. A check restarts if one of its shortcuts turns out to be unsound, but
+//! this search cannot. So it takes shortcuts only if the system has promised that they are sound
+//! (`VOUCHES_FOR_REDUCTIONS`).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -61,6 +66,7 @@ pub(crate) fn explore_cluster(
     options: &CheckOptions,
     operations: Option<&[WorkloadOp]>,
 ) -> CheckResult<Exploration> {
+    // Keep plain states without a cache. The search for a target interns its own copy.
     let options = CheckOptions {
         interned: false,
         ..options.clone()
@@ -76,17 +82,22 @@ pub(crate) fn explore_cluster(
     }
     let settings = Settings {
         bounds,
-        // A path of a search has no step for the persists that it completes at once.
+        // With `at_once`, a harmless persist completes without a step of its own. Keep the check's
+        // setting, so that the paths of searches can be followed by hand.
         reductions: Reductions {
             at_once: check.settings.reductions.at_once,
             ..Reductions::NONE
         },
         ..check.settings
     };
+    // The 0 is the salt for fingerprints.
     let by_hand = AnyModel::new(Arc::clone(&check.system), spec, settings, 0);
     let mut by_hand = by_hand.judging_only(check.only);
-    // Messages are declared dead by an argument about the correct version.
+    // Report a *dead* message, which the system declares harmless, if it has an effect after all.
+    // That declaration only holds without a seeded bug.
     by_hand.judges_dead = bug.is_none();
+    // Share the checks of the properties about paths, which ask whether the cluster can still
+    // recover.
     by_hand.recoveries = check.recoveries.clone();
     let own = check.properties.iter().map(|it| (it.name, it.about));
     let judged = own.chain(BUILT_IN).chain([ABOUT_DEAD_MESSAGES]);
@@ -94,6 +105,8 @@ pub(crate) fn explore_cluster(
     let goals = check.goals.iter().map(|it| (it.name, it.about));
     let properties = AboutProperty::list(judged, goals);
     let mut script = by_hand.script(&StatePath::new(&by_hand));
+    // Real processes are configured from the script's bounds, so those must be the user's and not
+    // the unlimited ones.
     script.bounds = options.bounds;
     let state = by_hand.start.clone();
     let models = Arc::new(ExploredModels {
@@ -133,11 +146,13 @@ impl ClusterState {
                 return actions;
             }
             model.list_enabled(state, &mut actions);
-            // Add the retries after a refusal, which otherwise only simulations make.
+            // Add the new attempts after a definite refusal (*renewals*), which otherwise only
+            // simulations make. No request is possible while a node waits for a free choice.
             let may_renew = |index: &usize| {
                 model.undecided_node(state).is_none() && model.may_renew(state, *index)
             };
             for index in (0..model.plan.len()).filter(may_renew) {
+                // With `false`, this is a new attempt and not a retry.
                 let ask = |node| model.action(state, ModelStep::request(index, node, false));
                 actions.extend(state.running().map(ask));
             }
@@ -147,6 +162,7 @@ impl ClusterState {
                 ModelStep::Deliver { copy: true, .. } => !action.is_no_op(),
                 _ => !(self.models.skips_refusals && action.is_futile_request(state)),
             });
+            // List last the pseudo-step that declares the cluster stuck.
             actions.sort_by_key(|action| action.step == ModelStep::Stuck);
             actions
         })
@@ -224,6 +240,7 @@ impl ExploredState for ClusterState {
 
     fn describe(&self) -> StateView {
         let (model, mut state) = (&self.models.by_hand, self.state.clone());
+        // Check all nodes, and not only those that the last action changed.
         state.touched = ALL_TOUCHED;
         let messages = state.network.messages();
         let goals = model.goals.iter().enumerate();
@@ -258,6 +275,7 @@ impl ExploredState for ClusterState {
                     && target != ABOUT_DEAD_MESSAGES.0,
                 ..Reductions::ALL
             };
+            // Cache states for one thread.
             model.interning(1).with_recoveries(&models.spec, models.bug)
         };
         let mut searches = models.searches.lock();

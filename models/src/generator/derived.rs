@@ -1,5 +1,6 @@
-//! Derives bases and features for a system that declares none. A *base* is a small search from
-//! which the generator widens, and a *feature* is an event or a setting that it adds.
+//! Derives bases and features for a system that declares none. The *generator* builds the searches
+//! of a default check: it starts from a *base*, a small search, and *widens* it by adding one
+//! *feature*, an event or a setting, at a time.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +13,8 @@ use crate::definition::features::Feature;
 use crate::erased::dyn_system::SystemSpec;
 use crate::registry::System as _;
 
-/// The share of the budget for a cluster of an unusual size, and for a search of a single property.
+/// The share of the check's budget of states for a cluster of an unusual size, and for a search of
+/// a single property. Shares are relative weights, which a base stores as its `parts`.
 const SMALL_SHARE: u64 = FULL_SHARE / 8;
 
 /// Returns clusters in which nothing happens yet: one of the usual size, and one of each other size
@@ -38,6 +40,7 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
         bases.push(base(narrow(usual.nodes), FULL_SHARE));
     }
 
+    // `draws` has the values from which simulations choose at random.
     let mut sizes = BTreeSet::from_iter((spec.draws)().nodes);
     sizes.retain(|nodes| spec.assumptions.allows_size(usize::from(**nodes)));
     for &nodes in sizes {
@@ -48,8 +51,8 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
         }
     }
 
-    // Add a base for each property that only an on-request search checks, since no other search
-    // would check it.
+    // A default check replaces the *on-request* searches with generated ones. Add a base for each
+    // property that only such a search checks, since no other search would check it.
     let replaced = spec.profiles().into_iter().filter(|it| it.is_on_request);
     for property in replaced.filter_map(|it| it.property) {
         bases.push(Base {
@@ -60,7 +63,8 @@ pub(super) fn bases(spec: &SystemSpec) -> Vec<Base> {
     bases
 }
 
-/// The default bounds without events, and without the settings of a search that does not run.
+/// Returns the default bounds without events. If all predefined searches run only on request, the
+/// settings that were chosen for them are left out too.
 fn idle_cluster(spec: &SystemSpec) -> Bounds {
     let usual = spec.default_bounds();
     if spec.profiles().iter().all(|profile| profile.is_on_request) {
@@ -93,6 +97,7 @@ pub(super) fn features(spec: &SystemSpec, bases: &[Base]) -> Vec<Feature> {
     let is_bounded = |base: &Base| base.profile.bounds.get(Limit::InFlight) > 0;
     let has_event = |limit: &Limit| match limit {
         Limit::InFlight => bases.iter().any(is_bounded),
+        // Any system could have these events. Use them only if its own bounds allow them somewhere.
         Limit::Elections | Limit::Halts => spec.ever_allows(*limit),
         Limit::Operations | Limit::Reads => has_operations(spec, *limit),
         _ => spec.lacks(*limit).is_none(),

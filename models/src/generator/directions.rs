@@ -1,5 +1,6 @@
 //! The directions in which a generated search may widen, and their prices. A *mix* is the recipe of
-//! a search: a starting search plus added features.
+//! a search: a starting search plus added features. The starting search is a *base*, which is
+//! minimal, or a *written search*, which the system has predefined.
 //!
 //! The cheapest search comes first, but not all states are worth the same. Most published bugs need
 //! a few writes, reads and timeouts, and at most one fault. So each fault multiplies the price of a
@@ -18,8 +19,8 @@ pub(super) const FAULTS_MAX: u8 = 3;
 /// states gets there.
 const WORK_MAX: u8 = 6;
 
-/// The maximum added room for messages in flight. With more, a search is hardly smaller than one
-/// without that limit.
+/// The maximum by which a search may raise its limit on the messages in flight, their *room*. With
+/// more, a search is hardly smaller than one without that limit.
 const ROOM_MAX: u8 = 2;
 
 /// The events with which a system does its work.
@@ -34,7 +35,8 @@ const WORK: [Limit; 5] = [
 /// The events that are added to a written search. Each can disturb nearly any work of a protocol.
 const DISTURBANCES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Crashes];
 
-/// The factors on the price for staged persists, and for a setting.
+/// The factors on the price for staged persists, and for a setting. A *staged* write to disk
+/// completes in a step of its own, and an *atomic* one in the step that requests it.
 const STAGED_FACTOR: u64 = 3;
 const SETTING_FACTOR: u64 = 6;
 
@@ -87,6 +89,8 @@ impl Ingredients {
             }
             Origin::Base(_) => true,
             Origin::Written(_) => DISTURBANCES.iter().any(|it| feature.name == it.name()),
+            // This is a written search with the settings of real servers. Those settings are its
+            // one widening.
             Origin::WrittenAsInServers(_) => false,
         };
         let most = match feature.event {
@@ -105,6 +109,8 @@ impl Ingredients {
     /// Cheaper searches run first.
     pub(super) fn price(&self, mix: &Mix, prediction: Prediction) -> u64 {
         let mut factors = Vec::new();
+        // A system that declares its own bases aims at covering all pairs of features, so only
+        // further features cost extra.
         if self.is_declared() {
             factors.extend(mix.counts().skip(2).map(|_| THIRD_FEATURE_FACTOR));
         } else {

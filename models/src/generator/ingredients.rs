@@ -22,6 +22,7 @@ pub struct Ingredients {
     /// The searches that a default check runs before the generated ones.
     pub(super) written: Vec<Profile>,
     pub(super) features: Vec<Feature>,
+    /// The number of states that all generated searches may take, if the system sets it.
     pub(super) budget: Option<u64>,
     /// The bounds of all written searches, including those that run only on request.
     proposed: Vec<Bounds>,
@@ -92,14 +93,16 @@ impl Ingredients {
             let proposed = base.profile.bounds;
             base.profile.bounds = fix(proposed);
             let is_new = bases.iter().all(|other| other.profile != base.profile);
-            // The room for messages and a small share both belong to one cluster size. If the user
-            // changes the size, drop a base with a small share, and recompute the room of the
+            // A base's limit on the messages in flight (its *room*) was chosen for its cluster
+            // size. So were most bases with a small share, which exist to try other sizes. If the
+            // user changes the size, drop a base with a small share, and recompute the room of the
             // others.
             let is_resized = base.profile.bounds.nodes != proposed.nodes;
             if base.parts < FULL_SHARE && is_resized || !is_new {
                 continue;
             }
             if is_resized && proposed.get(Limit::InFlight) > 0 {
+                // Leave room for one broadcast.
                 let room = base.profile.bounds.nodes.saturating_sub(1);
                 base.profile.bounds = fix(proposed.with(Limit::InFlight, room));
             }
@@ -107,6 +110,7 @@ impl Ingredients {
         }
         self.bases = bases;
 
+        // The user's bounds treat all bases alike, so test the features on the first.
         let base = self.bases[0].profile.bounds;
         // Keep a feature if the user's bounds leave it intact. A setting must also differ from the
         // base.
@@ -129,7 +133,8 @@ impl Ingredients {
         with_settings(bounds, self.settings, self.server_settings)
     }
 
-    /// Returns the bounds of `base` with the features of a mix added.
+    /// Returns the bounds of `base` with the features of a mix added. A *mix* is the recipe of a
+    /// generated search.
     pub(super) fn combine(&self, base: Bounds, mix: &Mix) -> Bounds {
         let bounds = mix.counts().fold(base, |bounds, (index, count)| {
             self.with_feature(bounds, base, index, count)
@@ -182,8 +187,9 @@ impl Ingredients {
         })
     }
 
-    /// Returns the features that can occur within `bounds`. The events of the base do not count,
-    /// since they only get the system going.
+    /// Returns the features whose occurrences a search within `bounds` should record, so that the
+    /// generator learns which pairs have met. The events of the base do not count, since they only
+    /// get the system going.
     pub(super) fn watched(&self, base: &Bounds, bounds: &Bounds) -> Vec<WatchedFeature> {
         let mut watched = Vec::new();
         for (index, feature) in self.features.iter().enumerate() {
@@ -191,6 +197,8 @@ impl Ingredients {
                 // Room for messages is not an event.
                 Some(Limit::InFlight) => continue,
                 Some(limit) => vec![(limit, base.get(limit).saturating_add(1))],
+                // A setting can count as occurring once each event that it needs has happened at
+                // least once.
                 None => feature.needs.iter().map(|(limit, _)| (*limit, 1)).collect(),
             };
             let mut settings = feature.settings.iter();

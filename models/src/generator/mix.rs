@@ -1,4 +1,6 @@
-//! The recipes of generated searches, and the steps from one to a wider one.
+//! The recipes of generated searches, and the steps from one to a wider one. A recipe adds
+//! *features* to a starting search. A feature is a setting, or a kind of event, such as a crash,
+//! which can be added several times.
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
@@ -9,7 +11,9 @@ use super::Ingredients;
 /// The search to which features are added, by its index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
+    /// A minimal search.
     Base(usize),
+    /// A search that the system has predefined.
     Written(usize),
     /// A written search with the settings of real servers.
     WrittenAsInServers(usize),
@@ -96,6 +100,7 @@ impl Mix {
         let chosen: Vec<usize> = all.sample(random, count).copied().collect();
         let mut mix = Mix::plain(origin, random.random());
         for feature in chosen {
+            // Add each feature one or more times. Repeating a setting changes nothing.
             for _ in 0..random.random_range(1..=super::directions::FAULTS_MAX) {
                 mix = mix.wider(Direction::Feature(feature));
             }

@@ -1,18 +1,21 @@
 //! Generates ever wider searches, because nobody knows the bounds that an undiscovered bug needs.
 //!
 //! The first searches are *bases*, in which little or nothing happens. The next search is always
-//! the cheapest that is one step wider than the complete ones: by a write, a read, a timeout, a
-//! fault, a setting, or persists that take a step of their own. A search that grows too large is
-//! cut, which only rules out the searches that would contain it. *Written searches*, the profiles
-//! that a system defines, count as complete searches too.
+//! the cheapest that has one more *feature* than the complete ones: a write, a read, a timeout, a
+//! fault, a setting, or staged persists. A *persist* is a write to disk. A *staged* one completes
+//! in a step of its own, and an *atomic* one at once.
+//!
+//! A search that grows too large is *cut*, which only rules out the searches that would contain it.
+//! *Written searches*, the profiles that a system defines, count as complete searches too.
 //!
 //! This goes on until a budget of states is spent. A system with bases of its own then gets further
-//! searches for the pairs of features that have not met. [`Generator::go_on`] lifts the budget, and
-//! adds random *mixes*: combinations of a starting search with features.
+//! searches for the pairs of features that have not yet occurred together. [`Generator::go_on`]
+//! lifts the budget, and adds random *mixes*: combinations of a starting search with features.
 //!
 //! # The rule
 //!
-//! - Each step is a *feature*. Atomic persists come first, and staged ones are a further step.
+//! - Each widening adds one feature. Searches begin with atomic persists, and staged ones count as
+//!   a further feature.
 //! - The price of a search is its expected number of states. Most published bugs need a few operations
 //!   and timeouts, and at most one fault. So a fault multiplies the price, and so does a third write
 //!   or a fourth timeout.
@@ -24,8 +27,9 @@
 //!
 //! # The budget
 //!
-//! The usual budget is 20 million states. Costly steps, recoveries and large values count as several
-//! states, and written searches use up to three quarters of it.
+//! The usual budget is 20 million states. Costly steps and large values count as several states. So
+//! do *recoveries*, the small searches by which a liveness property tests each state. Written
+//! searches use up to three quarters of the budget.
 //!
 //! Most of the budget goes to the usual size of the cluster. Half of that goes to searches with few
 //! messages in flight, which get several events further. Smaller shares go to the other sizes that
@@ -57,10 +61,10 @@
 //! | `pairs.rs` | the features that have met |
 //! | `unlimited.rs` | any number of duplicates or crashes |
 //!
-//! One generator widens the check of every system, so coverage follows from a rule. All its limits are
-//! numbers of states. Nothing depends on time or on the number of cores, if each search has one
-//! thread, so a verdict repeats. Coverage is counted where it happens: a property that skips states
-//! gives its reason in [`crate::ModelSystem::exemption`].
+//! One generator widens the check of every system, so coverage follows from a rule. All its limits
+//! are numbers of states. Nothing depends on time or on the number of cores, if each search has one
+//! thread, so a verdict repeats. The report counts the states in which a property was really
+//! checked. A property that skips states gives its reason in [`crate::ModelSystem::exemption`].
 
 mod derived;
 mod directions;
@@ -126,9 +130,9 @@ const SERVER_GROWTH: u64 = 8;
 const RANDOM_DIVISOR: u64 = 1_000;
 
 /// The divisor for the surcharge (the extra states that costly steps count as) in predictions,
-/// unless a system has bases of its own. With the whole surcharge, a quorum register never gets two
-/// writes and two reads. With a quarter, Fast Paxos gets no timeout on four nodes, because too many
-/// searches are begun and cut.
+/// unless a system has bases of its own. It lies between two values that fail. With 1, searches
+/// look too costly, and a quorum register never gets two writes and two reads. With 4, too many
+/// searches are begun and cut, and Fast Paxos gets no timeout on four nodes.
 const SURCHARGE_DIVISOR: u64 = 2;
 
 /// The percentage of its share of the budget that one shard of a check gets. In a whole check, a
@@ -303,6 +307,7 @@ impl Generator {
         let mut owners = vec![0; bases.len()];
         // Give each base, largest first, to the shard with the least load.
         let mut largest_first = Vec::from_iter(0..bases.len());
+        // `parts` is a base's relative share of the budget.
         largest_first.sort_by_key(|index| Reverse(bases[*index].parts));
         for index in largest_first {
             let least = (0..count).min_by_key(|part| loads[*part]).unwrap_or(0);
@@ -389,7 +394,8 @@ impl Generator {
                 self.follow_up(mix, size);
                 continue;
             }
-            // Lifting a bound changes the search, so look it up again.
+            // Try any number of duplicates or crashes in place of a finite bound. That changes the
+            // search, so look it up again.
             self.lift_bounds(&mut search, expected);
             if let Some(size @ Size::Complete(_)) = self.searched.get(&search.key()).cloned() {
                 self.follow_up(mix, size);
@@ -416,6 +422,8 @@ impl Generator {
 
     fn next_waiting(&mut self, batch: &[GeneratedSearch], extension: Extension) -> Option<Waiting> {
         match extension {
+            // Early on, bases with a small share get a turn only if the batch would otherwise be
+            // empty.
             Extension::MissingPairs => self.queue.pop(&self.ingredients, !batch.is_empty()),
             // The base on which a pair meets has mostly spent its share on that pair's features, so
             // ignore the shares.
@@ -470,6 +478,7 @@ impl Generator {
             report, surcharge, ..
         }) = outcome
         {
+            // `states_on_ways` are the states that the recoveries have visited.
             spent = spent.max(report.states_unique + report.states_on_ways + surcharge);
         }
         // Replace the reservation with the real cost.
@@ -489,6 +498,7 @@ impl Generator {
 
     /// The size of a complete search, from which the sizes of wider searches are predicted.
     fn size_of(&self, outcome: &SearchOutcome) -> u64 {
+        // A system is *declared* if it has bases of its own.
         let divisor = match self.ingredients.is_declared() {
             true => 1,
             false => SURCHARGE_DIVISOR,
@@ -618,6 +628,7 @@ impl Generator {
         let Some(random) = &mut self.random else {
             return Vec::new();
         };
+        // Generate far more mixes than needed, because many may have run already.
         let mixes: Vec<Mix> = (0..BATCH_MAX * BATCH_MAX)
             .map(|_| Mix::random(&self.ingredients, random))
             .collect();

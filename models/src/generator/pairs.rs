@@ -1,5 +1,6 @@
-//! Tracks which pairs of features have met, that is, occurred together in one state of a complete
-//! search.
+//! Tracks which pairs of features have *met*, that is, occurred together in one state of a complete
+//! search. A *feature* is a setting or a kind of event, such as a crash, that the generator adds to
+//! a search.
 
 use serde::Serialize;
 
@@ -45,6 +46,8 @@ impl MetPairs {
     /// meet.
     pub(super) fn lacks_partner(&self, ingredients: &Ingredients, one: usize) -> bool {
         let can_meet = |other: &usize| {
+            // The feature `InFlight` only raises the limit on messages in flight (their *room*). It
+            // is no event that could occur.
             let can_occur = ingredients.features[*other].event != Some(Limit::InFlight);
             can_occur && (*other == one || !ingredients.are_exclusive(one, *other))
         };

@@ -1,7 +1,9 @@
 //! The queue of mixes (recipes of generated searches) that wait for their turn.
 //!
-//! Each base has a share of the budget, and so have the written searches together. So a tiny base
-//! gets deep, but does not starve a larger cluster. Within a share, cheap searches come first.
+//! The *budget* is the number of states that all generated searches may take. Each *base*, a
+//! minimal search from which mixes widen, has a share of it. So have the *written searches*, which
+//! the system predefines, together. So a tiny base gets deep, but does not starve a larger cluster.
+//! Within a share, cheap searches come first.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,12 +21,15 @@ const SMALL_SHARE_DELAY: u64 = 50_000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
     Base(usize),
+    /// The mixes that widen written searches. Those with atomic disk writes are much smaller, so
+    /// they have a separate share from those with staged writes.
     Written { are_atomic: bool },
 }
 
 /// A queued mix with its expected states. Cheaper mixes sort first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Waiting {
+    /// The expected states, multiplied by factors that make less promising searches wait.
     price: u64,
     pub(super) expected: u64,
     pub(super) mix: Mix,
@@ -90,6 +95,7 @@ impl MixQueue {
         self.share_of(mix).spent += states;
     }
 
+    /// Gives back the states that a search had reserved, once its real cost is known.
     pub(super) fn refund(&mut self, mix: &Mix, states: u64) {
         self.share_of(mix).spent -= states;
     }

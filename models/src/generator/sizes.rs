@@ -1,4 +1,9 @@
 //! Records the sizes of complete searches, and predicts the sizes of wider searches from them.
+//!
+//! A `Mix` is the recipe of a search: an *origin*, and the features added to it. The origin is a
+//! minimal search (a *base*), or a search that the system predefines (a *written search*). A
+//! *direction* is a way to widen a mix, such as one more crash. `Ingredients` lists a system's
+//! origins and features. A search is *cut* if it reaches its limit on states.
 
 use std::collections::BTreeMap;
 
@@ -58,8 +63,9 @@ pub(super) struct Prediction {
     /// True if one of the search's directions has had no effect in any search that is one step
     /// narrower.
     pub(super) seems_idle: bool,
-    /// The percentage by which the narrower searches fall short of the most kinds of steps on their
-    /// base.
+    /// The percentage of the kinds of steps that the search is expected to lack, which raises its
+    /// price. For example, it is 20 if some search of the same origin took 50 kinds, but the best
+    /// of the narrower searches only 40.
     pub(super) missing_kinds: u32,
 }
 
@@ -153,6 +159,8 @@ impl Sizes {
             let narrower = self
                 .searches
                 .get(&mix.narrower(Direction::Feature(index))?)?;
+            // A feature that also raises other limits or changes settings can lead to new states
+            // anyway.
             let is_only_event = feature.needs.is_empty() && feature.settings.is_empty();
             (is_only_event && !narrower.limits_hit.contains(&limit)).then(|| narrower.clone())
         })

@@ -1,5 +1,6 @@
 //! Decides when a generated search allows any number of duplicates or crashes, in place of the
-//! number in its mix.
+//! number in its mix. A *mix* is the recipe of a search: an *origin* to start from, and the
+//! *features*, such as a crash, that are added to it.
 //!
 //! Such a search proves more, and is often smaller ([`crate::reductions::unlimited`]). But it may
 //! also be infinite, as when each restart is counted. So it is a *trial*: if it gets too large, the
@@ -34,7 +35,8 @@ impl FailedTrials {
         self.0.push((trial.feature, rest));
     }
 
-    /// Returns whether the mix contains a mix for which a trial of this feature has failed.
+    /// Returns whether the mix contains a mix for which a trial of this feature has failed. Staged
+    /// disk writes allow all that atomic ones do, so a failure with atomic writes rules out both.
     fn forbid(&self, feature: usize, mix: &Mix) -> bool {
         self.0.iter().any(|(failed, rest)| {
             *failed == feature
@@ -68,6 +70,8 @@ impl Generator {
 
     fn may_lift(&self, search: &GeneratedSearch, feature: usize, limit: Limit) -> bool {
         let mix = &search.mix;
+        // Unlimited duplicates need a network without a limit on the messages in flight, which is
+        // written as 0.
         let is_promising = match limit {
             Limit::Duplicates => {
                 self.ingredients.may_keep_messages
@@ -77,8 +81,10 @@ impl Generator {
             _ => mix.count_of(feature) > 1,
         };
 
-        // A state does not show uncounted events, so pairs must first meet in searches with finite
-        // bounds.
+        // A state does not count events with an unlimited bound, so a trial cannot show that they
+        // have occurred together with another feature. Each such pair must first have *met* in a
+        // search with finite bounds. More *room* for messages in flight is no event, and need not
+        // meet anything.
         let is_room = |it: usize| self.ingredients.features[it].event == Some(Limit::InFlight);
         let mut others = mix.features.iter().copied();
         is_promising

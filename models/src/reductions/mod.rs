@@ -1,6 +1,10 @@
 //! Reductions: states that a search leaves out, because other states represent them. The argument
 //! for each reduction is at the top of its file.
 //!
+//! A *judgement* is any function of the system that reads a state, such as a property or a goal. A
+//! *budget* is the number of events of one kind, such as timeouts, that a path may still have. With
+//! `unlimited.rs`, states that differ only in such counts are the same state.
+//!
 //! | file | leaves out |
 //! |---|---|
 //! | `shortcuts.rs` | steps that no judgement could notice |
@@ -10,12 +14,12 @@
 //! The definition of what a cluster can do is the plain model in
 //! `impls/support/systems/tests/models/plain/`, which has no reduction. A property test compares the two.
 //!
-//! No reduction knows a seeded bug. A search verifies that no judgement could notice its shortcuts,
-//! that the messages which it dropped were harmless (`checking/dead_audit.rs`), and that the nodes
-//! which it treated as interchangeable really are. Otherwise it restarts without that reduction. It
-//! only trusts what a system promises explicitly: [`crate::ModelSystem::VOUCHES_FOR_REDUCTIONS`],
-//! [`crate::ModelSystem::is_symmetric`] and [`crate::ModelSystem::judges_without_names`]. A
-//! `Protocol` promises none of these.
+//! No reduction treats a seeded bug specially, so each must be sound for faulty protocols too. A
+//! search verifies that no judgement could notice its shortcuts, that the messages which it dropped
+//! were harmless (`checking/dead_audit.rs`), and that the nodes which it treated as interchangeable
+//! really are. Otherwise it restarts without that reduction. It only trusts what a system promises
+//! explicitly: [`crate::ModelSystem::VOUCHES_FOR_REDUCTIONS`], [`crate::ModelSystem::is_symmetric`]
+//! and [`crate::ModelSystem::judges_without_names`]. A `Protocol` promises none of these.
 //!
 //! Reports call the reductions by these names:
 //!

@@ -1,5 +1,6 @@
-//! Shortcuts: steps that a search skips as long as no judgement (a property, goal or hook) could
-//! notice.
+//! Shortcuts: steps that a search skips as long as no *judgement* could notice. A judgement is a
+//! property, a goal, or a *hook*: another method of the system that reads a state, such as
+//! `may_end`.
 //!
 //! Each shortcut leaves out states that differ from a visited state in only a few parts. That is
 //! sound if no property, goal or hook reads those parts. Systems do not declare what they read, so
@@ -29,7 +30,7 @@ pub(crate) enum Shortcut {
     Losses,
     /// A message that its receiver ignores stays in flight.
     IgnoredMessages,
-    /// A request that a node refuses at once, without any change, stays planned.
+    /// A request that a node refuses at once, without any change, counts as not sent yet.
     Refusals,
     /// A crash that changes nothing is left out.
     IdleCrashes,
@@ -60,8 +61,9 @@ impl Shortcut {
             // A node that crashes no longer owes its responses.
             Shortcut::IdleCrashes => Parts::HAD_FAULTS | Parts::BUDGETS | Parts::CLIENTS,
             Shortcut::IdleTimeouts => Parts::BUDGETS,
-            // A node that waits for its disk is not shown, and it has used up messages, timeouts
-            // and requests that a crash can leave without any effect.
+            // Properties cannot see the state machine of a node that waits for its disk. Such a
+            // node has also used up messages, timeouts and requests that a crash can leave without
+            // any effect. `BEYOND_CORE` stands for the messages and the budgets.
             Shortcut::HarmlessPersists => {
                 let of_crashes = Parts::BEYOND_CORE | Parts::CLIENTS | Parts::HAD_FAULTS;
                 Parts::MACHINES | Parts::GHOST | of_crashes
@@ -95,7 +97,8 @@ impl AnyModel {
             return;
         }
         let is_revealed = |shortcut: &Shortcut| {
-            // With atomic persists, that shortcut skips nothing.
+            // Only staged persists take a step of their own. With atomic ones, that shortcut skips
+            // nothing.
             let has_effect = *shortcut != Shortcut::HarmlessPersists
                 || self.settings.granularity == Granularity::Staged;
             has_effect && self.uses(*shortcut) && read.overlaps(shortcut.revealed_by())
@@ -115,12 +118,16 @@ impl AnyModel {
         let read = read | self.read | self.read_at_start();
         let mut settings = self.settings;
         let reductions = &mut settings.reductions;
+        // The reduction `dead` drops messages that the system declares harmless. A reader of the
+        // messages would miss them.
         reductions.dead &= !read.overlaps(Parts::MESSAGES);
         reductions.at_once &= !read.overlaps(Shortcut::HarmlessPersists.revealed_by())
             && self.has_harmless_persists();
 
         // Dead messages are missing from the first state too, so the nodes start again.
         let mut model = AnyModel::new(Arc::clone(&self.system), spec, settings, self.start.salt);
+        // Without that reduction, a search checks that dead messages have no effect. Skip this
+        // check if the reduction was only dropped here, and not by the user.
         model.judges_dead =
             self.judges_dead && settings.reductions.dead == self.settings.reductions.dead;
         model.read = read;
@@ -143,7 +150,8 @@ impl AnyModel {
 
         // A refusal lets a client go on with its next operation.
         let has_sequences = self.plan.iter().any(|it| !it.is_first_of_client);
-        // A recovery may need a request that another path has used up.
+        // A liveness property looks for a path to a good state. That path may need a request that
+        // another path has used up.
         let has_recoveries = self.properties.iter().any(|property| {
             matches!(property.check, CheckKind::Recoverable(_)) && self.may_break(property.name)
         });
@@ -155,9 +163,11 @@ impl AnyModel {
         // A broken session takes the messages that wait for the disk with it, so that later ones
         // can leave before the persist completes.
         let is_bag = self.start.network.is_bag();
-        // Messages that wait for the disk take no room, so a full network would only stop the quick step.
+        // A limit on the messages in flight (0 is none) makes a difference: a full network blocks a
+        // step whose messages leave at once, but not one whose messages wait for the disk.
         let has_room = self.settings.bounds.get(Limit::InFlight) == 0;
 
+        // The system's answer holds for every state, so one node is enough.
         let first = (NodeId(1), &**self.start.node(NodeId(1)));
         is_bag && has_room && self.system.ignores_persists(first)
     }

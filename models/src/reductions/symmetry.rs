@@ -16,14 +16,16 @@
 //!
 //! # It verifies itself
 //!
-//! The twin of a node, a message, a ghost or a history is its *image*. The image is learnt when the
-//! value first appears. Every distinct reaction is then compared once with the twins' reactions,
-//! even if it has no effect. A second image of a value would break condition 1, and another kind of
-//! reaction condition 2. For condition 3, all twins are judged. At the first difference the search
-//! ends, and is repeated without symmetry.
+//! The twin of a node, a message, a ghost (the record of past events) or a history is its *image*.
+//! The image is learnt when the value first appears. A *reaction* is the result of one input to one
+//! node. Every distinct reaction is compared once with the twins' reactions, even if it has no
+//! effect. A second image of a value would break condition 1, and another kind of reaction
+//! condition 2. For condition 3, the properties of all twins are checked. At the first difference
+//! the search ends, and is repeated without symmetry.
 //!
-//! [`crate::ModelSystem::judges_without_names`] promises that the ghost, the properties and the dead messages
-//! do not depend on names. Then only the reactions are compared, which saves most of the judgements.
+//! [`crate::ModelSystem::judges_without_names`] promises that the ghost, the properties and the
+//! choice of *dead* messages, which a search drops as harmless, do not depend on names. Then only
+//! the reactions are compared, which saves most evaluations of properties.
 //!
 //! The states of a search are never renamed, so its paths are ordinary ones.
 //!
@@ -36,8 +38,9 @@
 //! that depends on names.
 //!
 //! Symmetry is not used by searches with a checkpoint, breadth-first searches, searches with
-//! membership changes or transfers, searches that assume a time of arrival, generated searches that
-//! may have fewer than 200,000 states, and models without a cluster.
+//! membership changes or transfers, or models without a cluster. Nor is it used if the system
+//! assumes a bound on the delay of messages, or if the generator limits a search to fewer than
+//! 200,000 states.
 //!
 //! | file | content |
 //! |---|---|
@@ -77,7 +80,7 @@ use crate::steps::model::AnyModel;
 pub(crate) struct Symmetry {
     /// The renamings of the nodes. The first is the identity.
     renamings: Vec<Renaming>,
-    /// The same model without symmetry, in which the twins take their steps.
+    /// The same state space of the cluster without symmetry, in which the twins take their steps.
     plain: AnyModel,
     /// True if the system promises that its judgements ignore names, so that only reactions are
     /// compared.
@@ -88,19 +91,21 @@ pub(crate) struct Symmetry {
     ghosts: Images<AnyValue>,
     histories: Images<AnyHistory>,
     compared_reactions: MemoTable<ReactionKey, Shared<AnyReaction>>,
+    /// The updates of the ghost and of the history that have been compared already.
     compared_observations: MemoTable<Observation, ()>,
     hashes: ThreadLocal<RefCell<ImageHashes>>,
     difference: OnceLock<String>,
 }
 
 impl Symmetry {
-    /// Learns the images of the start. The model must intern its states, and keep held messages in
-    /// a fixed order.
+    /// Learns the images of the start. The model must intern its states. It must also sort the
+    /// messages that wait for a node's disk, because the order of a broadcast depends on names.
     pub(crate) fn new(plain: AnyModel, renamings: Vec<Renaming>, threads: usize) -> Self {
         let start = &plain.start;
         let symmetry = Symmetry {
             renamings,
-            // After a prefix, the images of the start are guesses.
+            // After a prefix, the nodes may differ, and the start is only assumed to be its own
+            // twin. The promise does not cover that assumption, so everything is compared.
             is_promised: plain.system.judges_without_names() && plain.are_nodes_alike(start),
             nodes: start.nodes().map(|_| Images::default()).collect(),
             envelopes: Images::default(),
@@ -157,6 +162,7 @@ impl Symmetry {
         twin.ghost = self.ghosts.get(&state.ghost, index);
         twin.history = self.histories.get(&state.history, index);
         twin.halted = renaming.of_set(state.halted);
+        // `touched` marks the nodes that the last action changed. Check all nodes of the twin.
         twin.touched = ALL_TOUCHED;
         twin
     }

@@ -5,11 +5,12 @@
 //!
 //! # The network as a set
 //!
-//! If a message can be duplicated for free, one copy allows every behaviour that two do. And a
-//! message that stays in a bag allows every behaviour that its absence does, because it need never
-//! be delivered. So every delivery leaves its message in flight, and a message that is in flight is
-//! not added again. Each path with counted duplicates has a counterpart here through the same
-//! nodes, ghosts and histories. Each path here is a path with duplicates, and is replayed as such.
+//! A *bag* is a network that keeps no order. If a message can be duplicated for free, one copy
+//! allows every behaviour that two do. And a message that stays in a bag allows every behaviour
+//! that its absence does, because it need never be delivered. So every delivery leaves its message
+//! in flight, and a message that is in flight is not added again. Each path with counted duplicates
+//! has a counterpart here through the same nodes, ghosts and histories. Each path here is a path
+//! with duplicates, and is replayed as such.
 //!
 //! Some deliveries only add messages, as when a node repeats its response. The state after such a
 //! step can do all that the state before can. So the step is taken at once, and no other step is
@@ -53,8 +54,9 @@ const IN_FLIGHT_MAX: usize = 250;
 /// of a state grows with their square.
 const OUTSTANDING_MAX: u8 = 24;
 
-/// The depth at which a trial of [`ANY`] gives up. Finite searches are rarely deeper than 50, and
-/// stateright's memory grows with the square of the depth.
+/// The depth at which a *trial* gives up: a search in which the generator tries [`ANY`] in place of
+/// a finite bound. Finite searches are rarely deeper than 50, and stateright's memory grows with
+/// the square of the depth.
 pub(crate) const TRIAL_DEPTH_MAX: usize = 300;
 
 /// The maximum number of repeats (crashes and duplicates) on a trial's path to a violation. With
@@ -105,7 +107,8 @@ impl Bounds {
 }
 
 impl AnyModel {
-    /// Returns whether the network can be treated as a set.
+    /// Returns whether the network can be treated as a set. Messages never leave a set, so the
+    /// search must use the shortcut by which an undelivered message represents a lost one.
     pub(crate) fn allows_set(&self) -> bool {
         let bounds = &self.settings.bounds;
         bounds.get(Limit::Duplicates) == ANY
@@ -118,6 +121,7 @@ impl AnyModel {
     /// Ends the search if a judgement of the state depends on something that is not counted. `read`
     /// has the parts that its invariants and goals have read.
     pub(crate) fn require_no_counts(&self, state: &AnyCluster, read: Parts) {
+        // These two methods of the system read the state too, so their reads count.
         let ask = || {
             (
                 self.system.may_end(state),
@@ -150,7 +154,8 @@ impl AnyModel {
         actions: &mut Vec<Action>,
         mut only_adds: impl FnMut(&Action) -> bool,
     ) {
-        // Every message of a set is tried in every state, so charge for the size of the set.
+        // Every message of a set is tried in every state. So a large set counts as extra states
+        // against the search's limit.
         self.stats
             .add_surcharge((state.network.len() / MESSAGES_PER_STATE) as u64);
 
@@ -174,6 +179,7 @@ impl AnyModel {
         property: &str,
     ) -> ReplayPath {
         for place in (0..path.len()).rev() {
+            // `true` marks a delivery that leaves a copy in flight.
             let (ReplayStep::Deliver(message, true), is_lost) = &path[place] else {
                 continue;
             };
@@ -210,6 +216,7 @@ pub(crate) fn count_repeats(path: &ReplayPath) -> usize {
 impl CoreDelta {
     /// Returns whether the only effect is that a new message enters the set.
     pub(crate) fn only_adds(&self, state: &AnyCluster, action: &Action) -> bool {
+        // `None` means that the step leaves this part unchanged, so no property sees it.
         let is_unseen = self.ghost.is_none() && self.history.is_none() && self.broken.is_none();
         is_unseen
             && self

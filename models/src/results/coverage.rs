@@ -46,7 +46,7 @@ named_enum! {
         Tick = "tick",
         /// A node stops for good.
         Halt = "halt",
-        /// A process of a plain model acts.
+        /// A process acts in a model without a cluster, such as a TLA+ module.
         Step = "step",
         /// Nothing can happen any more, although something should.
         Stuck = "stuck",
@@ -61,11 +61,16 @@ named_enum! {
 pub(crate) struct SearchStats {
     slots: ThreadLocal<ThreadCounters>,
     is_stopped: AtomicBool,
+    /// The reason why the search needs finite bounds in place of any number of crashes or
+    /// duplicates.
     needs_numbers: OnceLock<NeedsNumbers>,
-    /// The parts of a state whose reading revealed a shortcut, and so ended the search.
+    /// The parts of a state whose reading ended the search. A *shortcut* skips states that differ
+    /// only in some parts, so it is unsound once a property reads those parts.
     revealing: AtomicU16,
+    /// The highest numbers of events, such as crashes and writes, that happened together on one
+    /// path.
     most_events: Mutex<MostEvents>,
-    /// True if the search gives up at [`TRIAL_DEPTH_MAX`].
+    /// True if the search only tries out an unlimited bound, and gives up at [`TRIAL_DEPTH_MAX`].
     pub(crate) is_trial: bool,
     /// A bit set of the limits that have disabled an action.
     limits: AtomicU32,
@@ -77,10 +82,12 @@ pub(crate) struct SearchStats {
     surcharge: Option<AtomicU64>,
 }
 
-/// The flag in `limits` for [`crate::ModelSystem::OWN_BOUND`].
+/// The flag in `limits` for the system's own bound ([`crate::ModelSystem::OWN_BOUND`]), such as on
+/// election rounds.
 const OWN_BOUND: u32 = 1 << 31;
 
-/// The flag in `spent` for a state in which the cluster must not stop.
+/// The flag in `spent` that some state *owed* a step: the cluster had work left, such as a waiting
+/// client. Only then has the search tested No Stuck State.
 const OWED_STEP: u32 = 1 << 31;
 
 /// Counters that a thread keeps for itself, and adds to `SearchStats` from time to time.
@@ -140,8 +147,9 @@ impl SearchStats {
 
     pub(crate) fn spend_states(&self, count: u64) {
         let count = count.cast_signed();
-        // Stop only when the limit is crossed, not on later calls: the path to a violation is
-        // rebuilt afterwards, which needs actions.
+        // Stop only when the limit is crossed: the old value is then at least 0, and less than
+        // `count`. Later calls must not stop again, because the path to a violation is rebuilt
+        // afterwards, which needs actions.
         if let Some(left) = &self.states_left
             && (0..count).contains(&left.fetch_sub(count, Ordering::Relaxed))
         {
@@ -270,6 +278,7 @@ impl SearchStats {
         set_flag(&self.spent, limit);
     }
 
+    /// Returns the counters for a checkpoint, with the bit sets `limits` and `spent`.
     pub(crate) fn save(&self) -> (LocalCounts, [u32; 2]) {
         let counts = LocalCounts {
             judged: self.judged_count(),

@@ -1,7 +1,8 @@
 //! Finds values that grow without bound in a cluster whose state space is infinite.
 //!
 //! All budgets are bounded, so a search that gets ever deeper has found a cycle of messages in
-//! which some value grows. On a long walk, the same field then differs in every sample.
+//! which some value grows. On a long random path (a *walk*), the same field then differs in every
+//! sample.
 
 use stateright::Model;
 
@@ -14,9 +15,12 @@ use crate::steps::model::AnyModel;
 /// the actions that start something, and messages only follow from those actions.
 pub(crate) fn depth_max(bounds: &Bounds) -> u64 {
     let counted = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
-    // Repeats that are not counted must lead back to known states.
+    // Crashes and duplicates with an unlimited bound must lead back to known states, so they add no
+    // depth.
     let counted = counted.filter(|it| !it.is_unlimited(bounds.get(*it)));
     let counted: u64 = counted.map(|limit| u64::from(bounds.get(limit))).sum();
+    // Allow a generous 500 steps for each event, and room for five more, so that tiny bounds get
+    // some depth too.
     500 * (counted + 5)
 }
 

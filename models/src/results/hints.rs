@@ -10,8 +10,9 @@ use crate::results::path::StatePath;
 use crate::state::encoding::first_change;
 use crate::steps::model::AnyModel;
 
-/// Returns a hint for a violation. `number` is the number of the walk's first step. Anything that
-/// the correct version also does on this walk is not reported.
+/// Returns a hint for a violation. `walk` is the path to it, with all its states, and `number` is
+/// the number of its first step. Anything that the correct version also does on this path is not
+/// reported.
 pub(crate) fn find_hint(
     model: &AnyModel,
     walk: &StatePath,
@@ -32,6 +33,8 @@ pub(crate) fn with_general_hints(
     property: &str,
 ) -> Option<String> {
     let remedy = (spec.remedy)(property).map(str::to_owned);
+    // `first_change` names a message or record that was decoded differently from how it was
+    // written.
     let general = [first_change(spec.machine), remedy];
     let lines = Vec::from_iter(of_path.into_iter().chain(general).flatten());
     Some(lines.join("\n")).filter(|text| !text.is_empty())

@@ -1,4 +1,5 @@
-//! The results of a check, and their explanation.
+//! The results of a check, and their explanation. In the table, the *contract* of a state machine
+//! is that it is a deterministic function of its inputs.
 //!
 //! | module | holds |
 //! |---|---|

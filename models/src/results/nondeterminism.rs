@@ -1,5 +1,6 @@
-//! Detects state machines that break their contract, for example by being nondeterministic. Such a
-//! *flaw* makes every verdict worthless, so it is reported instead of a verdict.
+//! Detects state machines that break the rules on which a search relies, above all that the same
+//! input always has the same result. Such a *flaw* makes every verdict worthless, so it is reported
+//! instead of a verdict.
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -13,7 +14,8 @@ use crate::checking::handlers::Version;
 use crate::results::growth::truncate;
 use crate::state::node::{Cause, Host, Node, NodeEffects, Stimulus};
 
-/// The number of a thread's first reactions that are all repeated. Later, one in `REPEAT_EVERY` is.
+/// The number of a thread's first reactions that are all repeated. A *reaction* is the result of
+/// one input to one node. Later, one in `REPEAT_EVERY` is repeated.
 const REPEAT_FIRST: u64 = 1_000;
 const REPEAT_EVERY: u64 = 64;
 
@@ -74,6 +76,7 @@ pub(crate) fn repeat_reaction<M: Machine>(
     (became, first): (&Node<M>, &NodeEffects<M>),
 ) {
     let second = node.react_to(cause.clone(), host);
+    // `left` has the messages and responses that have left the node.
     let two_ways = match () {
         () if first.left != second.left => contrast("sent", &first.left, &second.left),
         () if first.timers != second.timers => {

@@ -15,8 +15,9 @@ use crate::steps::model::AnyModel;
 /// Actions in order, each with a flag that is true if its responses are lost.
 pub(crate) type ReplayPath = Vec<(ReplayStep, bool)>;
 
-/// A replayed path, or *walk*: each state with the action taken in it, the last state, and its
-/// violation.
+/// A path with its states: each state with the action taken in it, the last state, and its
+/// violation. The code calls this a *walk*, to tell it from a `ReplayPath`, which has only the
+/// actions.
 pub(crate) struct StatePath {
     pub(crate) steps: Vec<(AnyCluster, Action)>,
     pub(crate) end: AnyCluster,
@@ -52,10 +53,13 @@ impl AnyModel {
         })
     }
 
-    /// Replays a path without the cache and judges its end, if all steps are possible.
+    /// Replays a path and judges its end, if all steps are possible. It computes every step again
+    /// instead of using the search's cache of steps, so that a mistake there cannot invent a
+    /// violation.
     pub(crate) fn verify_path(&self, path: &ReplayPath) -> Option<(StatePath, Violation)> {
         let uncached = self.uncached();
         let mut walk = uncached.replay(path, true);
+        // Check all nodes, and not only those that the last action changed.
         walk.end.touched = ALL_TOUCHED;
         let broken = uncached.judge(&walk.end)?;
         (walk.steps.len() == path.len()).then_some((walk, broken))
@@ -217,6 +221,8 @@ impl AnyModel {
     ) -> Option<String> {
         let text = match output {
             AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => return None,
+            // The node has not really sent this message. It stands for a copy of a client's request
+            // that may arrive again.
             AnyOutput::Send(envelope) if envelope.is_repeated_request => return None,
             AnyOutput::Send(envelope) => {
                 let message = self.system.describe_message(envelope);
@@ -246,6 +252,8 @@ impl AnyModel {
         let may_retry = self.plan[index].may_retry;
         match action.step {
             ModelStep::Request { operation, .. } if usize::from(operation) == index => true,
+            // The restarted node has forgotten its requests. Its response counts only if the client
+            // may have retried.
             ModelStep::Crash { .. } => may_retry,
             _ => before.ops()[index].is_heard_from(node, may_retry),
         }
@@ -258,7 +266,8 @@ fn changed_fields(was: &str, now: &str) -> Option<String> {
     let (was, now) = (debug_fields(was)?, debug_fields(now)?);
     let changed = now.into_iter().filter(|field| !was.contains(field));
     let text = changed.map(|(name, value)| format!("{name}: {value}"));
-    // No field changed and no note follows, so the change is that the pending writes are gone.
+    // The description has changed, but no field has, and no note follows. So the note about pending
+    // writes, the only other part, has gone.
     let text = text.collect::<Vec<_>>().join(", ") + behind;
     let text = text.trim_start_matches("; ");
     Some(match text.is_empty() {

@@ -14,8 +14,8 @@ use crate::state::shared::Shared;
 use crate::steps::action::ModelStep;
 use crate::steps::model::AnyModel;
 
-/// Returns a line for each kind of fault on a path, with the way to rule it out. `number` is the
-/// number of the walk's first step.
+/// Returns a line for each kind of fault on a path, with the way to rule it out. `walk` is the path
+/// with its states, in the state space `model`. `number` is the number of its first step.
 pub(crate) fn name_faults(
     model: &AnyModel,
     spec: &SystemSpec,
@@ -34,6 +34,7 @@ pub(crate) fn name_faults(
             true => format!("in step {}", number + index),
             false => "at the end".to_owned(),
         };
+        // A system that gives no advice gets no lines at all.
         lines.push(format!("{event} {place}; {}", (spec.fault_remedy)(fault)?));
     }
     Some(lines.join("\n")).filter(|text| !text.is_empty())
@@ -94,6 +95,7 @@ fn first_overtaking(model: &AnyModel, walk: &StatePath) -> Option<usize> {
                 return Some(index);
             }
         }
+        // A repeated request is a client's duplicate, and no message of this node.
         for envelope in action.sent().filter(|it| !it.is_repeated_request) {
             sent_count += 1;
             in_flight.push((envelope, sent_count));

@@ -1,4 +1,5 @@
-//! Combines the reports of several searches into the report of one check.
+//! Combines the reports of several searches into the report of one check. A *profile* is one named
+//! search.
 
 use std::time::Duration;
 
@@ -34,6 +35,7 @@ impl Report {
             is_cut_short: false,
             memory_peak: None,
             limits_hit: Vec::new(),
+            // The kinds of events that no search has had. Each search removes those that it has.
             never: Limit::ALL.to_vec(),
             actions: Vec::new(),
             properties: Vec::new(),
@@ -52,6 +54,7 @@ impl Report {
             }
         }
         if other.is_cut_short {
+            // Without a violation, only an undecided property has a `why`.
             let counts =
                 |it: &PropertyReport| it.result == PropertyResult::Reached || it.why.is_some();
             other.properties.retain(counts);
@@ -90,10 +93,12 @@ impl Report {
             let refuted = report.properties.iter().filter(|one| one.is_refuted());
             refuted.map(|one| (one.name, one.result)).collect()
         };
+        // For each search, the properties that it violated and the goals that it missed.
         let wrong: Vec<_> = reports.iter().map(|(_, report)| refuted(report)).collect();
         let reports = reports.into_iter().map(|(_, report)| report);
         let merged = reports.reduce(merge_reports).expect("at least one search");
-        // A search does not fail for missing a goal that another search reached.
+        // A search does not fail for missing a goal that another search reached. So only the
+        // failures that remain after merging count.
         let known = refuted(&merged);
         for (profile, wrong) in profiles.iter_mut().zip(wrong) {
             let mut wrong = wrong.iter();
@@ -117,8 +122,9 @@ impl Report {
         }
     }
 
-    /// Adds the events and the properties that a further search has tested. The figures and the
-    /// goals stay as they are. A search that was cut adds only the properties that it left undecided.
+    /// Adds the events and the properties that a further search has tested. Unlike with
+    /// `add_search`, the figures and the goals stay as they are. A search that was cut adds only
+    /// the properties that it left undecided.
     pub fn add_tested(&mut self, other: &Report) {
         if !other.is_cut_short {
             self.never.retain(|limit| other.never.contains(limit));
@@ -138,7 +144,8 @@ impl Report {
         }
     }
 
-    /// Marks unreached goals as unknown, and returns them. A search on another host may reach them.
+    /// Marks unreached goals as unknown, and returns them. This serves a check that is sharded over
+    /// several computers, where another shard may reach them.
     pub fn defer_goals(&mut self) -> Vec<&'static str> {
         let is_deferred =
             |it: &&mut PropertyReport| it.result == PropertyResult::NotReached && !it.everywhere;
@@ -165,6 +172,7 @@ impl Report {
     /// prefix. Only used if nothing else is wrong.
     pub fn miss(&mut self, prefix: &'static str, why: String) {
         let about = "a search begins behind these steps";
+        // Report the prefix as a goal that no state has reached in a complete search.
         self.properties.push(PropertyReport {
             why: Some(why),
             ..PropertyReport::goal(prefix, about, 0, true)
@@ -187,7 +195,8 @@ fn merge_reports(one: Report, other: Report) -> Report {
         actions: one.actions,
         properties: one.properties,
         messages: one.messages,
-        // Keep the paths of the last search: a search that finds a violation is the last.
+        // Take the other fields, such as the bounds and the prefix, from the later search: a search
+        // that finds a violation is the last.
         ..other
     };
     for (kind, count) in other.actions {
@@ -201,6 +210,7 @@ fn merge_reports(one: Report, other: Report) -> Report {
     all.limits_hit.sort_unstable();
     all.limits_hit.dedup();
     all.never.retain(|limit| other.never.contains(limit));
+    // `reacts` is true if some node ever reacted to this kind of message.
     for (name, reacts) in other.messages {
         match all.messages.iter_mut().find(|(known, _)| *known == name) {
             Some((_, known)) => *known |= reacts,

@@ -16,7 +16,8 @@ pub struct Report {
     pub system: &'static str,
     /// The seeded bug, if any.
     pub bug: Option<&'static str>,
-    /// The granularity.
+    /// The way in which the nodes' host completes writes to disk: at once, or in steps of their
+    /// own. The flag `--host` sets it.
     pub host: Granularity,
     /// All bounds by name.
     pub bounds: Vec<(&'static str, u64)>,
@@ -34,7 +35,8 @@ pub struct Report {
     pub states_generated: u64,
     /// Unique states.
     pub states_unique: u64,
-    /// Unique states on recovery paths.
+    /// Unique states on recovery paths: the paths without faults by which liveness properties test
+    /// that the cluster can still reach a good state.
     pub states_on_ways: u64,
     /// The number of states on the longest explored path.
     pub depth: u64,
@@ -46,7 +48,7 @@ pub struct Report {
     pub memory_peak: Option<u64>,
     /// Limits that disabled an action.
     pub limits_hit: Vec<Limit>,
-    /// Limits that the system could use but did not.
+    /// The kinds of events that the system can have, but that never happened.
     pub never: Vec<Limit>,
     /// The number of actions of each kind.
     pub actions: Vec<(ActionKind, u64)>,
@@ -110,8 +112,8 @@ pub struct PropertyReport {
     pub count: Option<u64>,
     /// For a goal that only asks that some kind of action happens, that kind.
     pub action: Option<ActionKind>,
-    /// The reason for a violation. For an undecided recovery property, the nodes of a state whose
-    /// judgement was cut.
+    /// The reason for a violation. For an undecided recovery property, the nodes of a state from
+    /// which the search for a recovery ran into a limit.
     pub why: Option<String>,
     /// A common cause of the violation, if the path shows it.
     pub hint: Option<String>,

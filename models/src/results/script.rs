@@ -1,4 +1,5 @@
-//! Turns a path of the model into a script that real processes can follow.
+//! Turns a path of a search or a simulation into a *script*: the list of inputs with which real
+//! processes can follow the same path.
 //!
 //! See [`tribunal_machine::transition`] for its parts.
 
@@ -25,6 +26,7 @@ pub struct Script {
 }
 
 impl AnyModel {
+    /// Returns the script of `walk`, which is a path with all its states.
     pub(crate) fn script(&self, walk: &StatePath) -> Script {
         let has_sessions = self.links == Links::Sessions;
         let steps = walk.steps.iter();
@@ -41,7 +43,8 @@ impl AnyModel {
             let at = (id, &**state.node(id));
             self.system.transition(at, input, &self.settings)
         };
-        // A halt is not an input to the node, so build its transition from that of a tick.
+        // A halt is not an input to the node. So borrow the transition of a tick, which does not
+        // step the state machine and has no outputs.
         if let ModelStep::Halt { node } = action.step {
             let mut last = react(node, AnyInput::Tick);
             (last.event, last.state) = (Event::Halt, None);

@@ -34,6 +34,7 @@ pub fn actions_are_offered<S: ModelSystem>() -> usize {
     let mut actions = 0;
     for seed in 1..=40 {
         let (_, world, path) = run_seed(spec, seed, None);
+        // Listing all actions of a state is slow, so test only the beginning of each path.
         for (state, action) in path.steps.iter().take(400) {
             let mut offered: Vec<Action> = Vec::new();
             world.model.list_enabled(state, &mut offered);
@@ -53,10 +54,13 @@ pub fn cut_short<S: ModelSystem>() -> usize {
     let mut cut_short = 0;
     for seed in 1..=150 {
         let (outcome, _, path) = run_seed(spec, seed, None);
-        // Lossy links would hide the difference.
+        // `lost` is the probability that a link loses a message. Such losses would look like those
+        // of a crash.
         if outcome.conditions.lost > 0 {
             continue;
         }
+        // Without lossy links, only a crash loses a message right after the step that sent it.
+        // Count the losses of a message other than that step's first.
         for ((_, action), (next, _)) in path.steps.iter().zip(outcome.taken.iter().skip(1)) {
             let sent: Vec<_> = action.sent().cloned().collect();
             let is_cut_short = match next {
@@ -93,8 +97,8 @@ pub fn pairs_of_features<S: ModelSystem>() -> usize {
     count
 }
 
-/// Asserts that recorded choices lead to the same end again, both in place and with the steps of a
-/// search.
+/// Asserts that recorded choices lead to the same end again, both when a simulation changes one
+/// state in place, and when a search builds a new state for each step.
 pub fn leads_to_the_same_end<S: ModelSystem>() {
     for seed in 1..=20 {
         assert_eq!(compare_with_search::<S>(seed, None), None, "seed {seed}");
@@ -114,9 +118,12 @@ pub fn compare_with_search<S: ModelSystem>(
 
     for (number, choice) in outcome.taken.iter().enumerate() {
         let action = model.chosen_action(&state, choice).expect("it is possible");
+        // A simulation has no budgets, so refill them before each step.
         state.reset_budget(&model.settings.bounds);
         state = model.successor(&state, &action);
 
+        // `take_similar` may substitute another step for an impossible one. Here it must take the
+        // same.
         assert!(world.take_similar(choice).as_ref() == Some(choice));
         assert_eq!(world.broken, model.judge(&state), "step {number} of {seed}");
         if world.broken.is_none() {

@@ -1,5 +1,5 @@
 //! Tests whether a step that a simulation chooses is possible, and turns its choices into a path of
-//! the model.
+//! the state space that searches explore.
 //!
 //! A simulation does not compute all actions of a state in order to choose one. Budgets are
 //! refilled before every step, since the seed's random conditions already bound a run.
@@ -39,11 +39,13 @@ impl AnyModel {
             Choose { node, case } => {
                 undecided == Some(node) && case < state.node(node).choice.cases
             }
-            // While a node waits for a free choice, no other step is possible.
+            // A node is *undecided* while it waits for a free choice, such as a vote, in the middle
+            // of a step. No other step is possible then.
             _ if undecided.is_some() => false,
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
             Deliver { copy: true, .. } => self.links == Links::Lossy,
-            // A repeated request can only arrive as a duplicate.
+            // A repeated request stands for a duplicate of a client's request, so it cannot arrive
+            // as an ordinary message.
             Deliver { slot, .. } => !state.network.at(slot).is_repeated_request,
             Lose { slot } => self.may_lose(state, state.network.at(slot)),
             Expire { node, timer, .. } => {
@@ -56,8 +58,11 @@ impl AnyModel {
                 operation, again, ..
             } => {
                 let index = operation.into();
+                // A retry may overlap an earlier attempt. A *renewal* is a new attempt after all
+                // earlier ones were refused.
                 self.may_ask(state, index, again) || !again && self.may_renew(state, index)
             }
+            // A node learns whether its session with a peer is up.
             Tell { node, peer, up } => {
                 state.network.has_link_event(node, peer, up) && state.may_notify(node, peer, up)
             }
@@ -101,11 +106,13 @@ impl AnyModel {
                 break;
             }
             let action = self.chosen_action(&state, choice)?;
+            // `successor` spends a budget, so refill them first.
             state.reset_budget(&self.settings.bounds);
             let next = self.successor(&state, &action);
             steps.push((std::mem::replace(&mut state, next), action));
         }
 
+        // Check all nodes, and not only those that the last action changed.
         state.touched = ALL_TOUCHED;
         Some(StatePath {
             steps,

@@ -18,12 +18,15 @@ use super::swarm::{Micros, RESERVED};
 
 /// The requests that clients send in a phase.
 pub(super) enum ClientLoad {
-    /// All operations except the reserved writes, in any order.
+    /// All operations in any order, except the last few writes, which are reserved for testing
+    /// progress after the faults.
     Drawn,
     /// Operations until one that was requested in this phase succeeds. Reserved operations come
-    /// first.
+    /// first. `asked` has the operations requested so far, and `at` is the time of the latest
+    /// request.
     One { asked: BTreeSet<usize>, at: Micros },
-    /// No requests, until the cluster has reached its aim.
+    /// No requests, until the cluster has reached its `SettlingAim`, such as that no work is left
+    /// unfinished.
     Settling(Settling),
     /// No requests, until these nodes owe no response.
     Awaiting(Vec<NodeId>),
@@ -61,12 +64,14 @@ pub(super) struct Requestable {
 impl SimPhase {
     /// Stops the clients, and begins to wait until the cluster has reached an aim.
     pub(super) fn begin_settling(&mut self, aim: SettlingAim) {
+        // First finish any step that waits for a free choice, such as a vote.
         self.make_choices();
         self.load = ClientLoad::Settling(Settling {
             aim,
             is_settled: false,
             dependencies: Dependencies::default(),
         });
+        // Nothing has changed, but this evaluates the new aim for the first time.
         self.note_changes(Parts::NONE);
     }
 
@@ -78,6 +83,7 @@ impl SimPhase {
         if let ClientLoad::Settling(settling) = &mut self.load {
             let judge = || match &settling.aim {
                 SettlingAim::NothingLeft(core) => self.world.left_behind(core).is_ok(),
+                // `is_to` tests whether the property's target is reached.
                 SettlingAim::End(index) => self.world.model.system.is_to(*index, &self.world.state),
                 SettlingAim::None => false,
             };
@@ -156,7 +162,7 @@ impl SimPhase {
         if requestable.open >= self.conditions.open {
             return None;
         }
-        // Mostly in order, so that a cas meets the value that it expects.
+        // In order seven times out of ten, so that a cas meets the value that it expects.
         let index = match self.rng.chance(700) {
             true => requestable.first_time.first(),
             false => self.rng.pick(&requestable.first_time),
@@ -174,7 +180,8 @@ impl SimPhase {
             if reserved.contains(&index) {
                 continue;
             }
-            // In a long run, clients do not wait for an operation that no node will answer.
+            // `owing` has the nodes that still owe a response. In a simulation with hundreds of
+            // operations, clients do not wait for an operation that no node will answer.
             let is_waited_for = progress.owing != 0 || !self.world.has_long_history();
             found.open +=
                 usize::from(is_waited_for && matches!(progress.stage, Stage::Open { .. }));
@@ -215,6 +222,8 @@ impl SimPhase {
         let wanted = self.reserved_ops().into_iter().chain(0..operations.len());
         let mut possible = wanted.filter_map(|index| match stage(&index) {
             Stage::Ok(_) => None,
+            // Begin the operation again. That is safe even without retries, because no earlier
+            // attempt can take effect.
             Stage::Failed if model.may_renew(state, index) => Some((index, false)),
             stage => {
                 let again = !matches!(stage, Stage::Planned);

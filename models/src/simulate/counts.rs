@@ -20,11 +20,13 @@ pub struct Counts {
     /// effect.
     pub faults: [(u64, u64); Fault::ALL.len()],
     /// Goals by name. Bounds and settings determine which goals a seed can reach. In a report, the
-    /// map also has the entries that [`super::Report::judged`] reads.
+    /// map also counts the seeds that checked each liveness property, which
+    /// [`super::Report::judged`] reads.
     pub goals: BTreeMap<&'static str, GoalCount>,
     /// Operations that completed, stayed open, and failed.
     pub operations: [u64; 3],
-    /// Seeds in which a healed core had to make progress, and did.
+    /// Seeds in which the *core*, the nodes that were healed after the faults, had to make
+    /// progress, and did.
     pub healed: u64,
     /// The longest time until that progress, in virtual microseconds.
     pub healed_slowest: u64,
@@ -52,6 +54,7 @@ impl Counts {
                 about: goal.about,
                 runs: 0,
             });
+            // These are the counts of a single seed, so `runs` is 0 or 1.
             count.runs |= u64::from(world.judge.has_reached(place));
         }
     }

@@ -12,11 +12,11 @@ use super::world::SharedEnvelope;
 
 /// A planned event. Whether it is still possible is checked when it is due.
 pub(super) enum SimEvent {
-    /// A message from a bag arrives.
+    /// A message arrives from a *bag*, a network that keeps no order.
     Arrive(SharedEnvelope),
     /// A message from a bag is lost.
     Lose(SharedEnvelope),
-    /// The next message of a session arrives.
+    /// The next message of a session arrives from its *lane*, the ordered queue of one link.
     Lane { from: NodeId, to: NodeId },
     /// A node learns whether its session with a peer is up.
     Link(NodeId, NodeId, bool),

@@ -1,5 +1,8 @@
 //! Injects faults into a simulation, and applies their effects to events until they are healed.
 //!
+//! A network without sessions is a *bag* of unordered messages. With sessions, each link is an
+//! ordered *lane*. All chances are in thousandths.
+//!
 //! A crashed node is modelled as one that pauses first and crashes when it returns, since it would
 //! lose everything in between anyway. Messages to a crashed node are lost, while messages to a
 //! paused node wait.
@@ -81,7 +84,8 @@ impl ActiveFaults {
         {
             self.cut.extend([(node, other), (other, node)]);
         }
-        // Reports do not count this as a fault.
+        // Reports do not count this as a fault. Only the first effect of a partition is counted, so
+        // mark that as done.
         self.had_effect = true;
     }
 
@@ -122,7 +126,7 @@ impl SimPhase {
             }
             None => {}
         }
-        // A severed link also blocks the start of a session.
+        // A severed link also blocks the news that a session is up (`true`).
         let link = match event {
             SimEvent::Link(node, peer, true) if self.faults.is_severed => Some((node, peer)),
             _ => event.link(),
@@ -166,6 +170,7 @@ impl SimPhase {
                 }
             }
             Fault::Partition => self.partition(),
+            // A node stops for good.
             Fault::Halt => {
                 let running: Vec<_> = self.world.state.running().collect();
                 if let Some(node) = self.rng.pick(&running).copied() {
@@ -174,6 +179,7 @@ impl SimPhase {
                     self.counts.count_effect(fault);
                 }
             }
+            // The session between two nodes breaks.
             Fault::Break => {
                 let pairs: Vec<_> = self.world.state.network.breakable().collect();
                 if let Some((a, b)) = self.rng.pick(&pairs).copied() {
@@ -197,6 +203,8 @@ impl SimPhase {
     /// Sometimes crashes a node between the messages of one step, since a server sends them one by
     /// one.
     pub(super) fn crash_amid_sends(&mut self, node: NodeId, effects: &StepEffects) {
+        // No message may be lost if the system assumes a bound on delays (lossless), or if its
+        // links resend (reliable).
         let loses_none = self.world.is_lossless() || self.world.has_reliable_links();
         let may = self.conditions.faults.contains(&Fault::Kill) && !loses_none;
         let count = effects.sent().count() as u64;
@@ -211,6 +219,8 @@ impl SimPhase {
                 self.take(ReplayStep::Lose(unsent.clone()));
             } else if !self.faults.is_out(unsent.to) {
                 self.break_session(node, unsent.to);
+                // Tell the receiver that the session is down. The sender has crashed, and needs no
+                // notice.
                 let (node, peer, up) = (unsent.to, node, false);
                 self.take_step(ModelStep::Tell { node, peer, up });
             }
@@ -273,6 +283,7 @@ impl SimPhase {
                 }
                 waiting.into_iter().for_each(|it| self.plan_delayed(it));
             }
+            // The node never returns, so put back the outage that `take` has removed.
             Some(NodeOutage::Gone) => self.faults.remove(node),
             None => {}
         }
@@ -280,6 +291,7 @@ impl SimPhase {
 
     /// Restarts a crashed node. Returns whether the crash had an effect on it.
     fn restart(&mut self, node: NodeId, kept: u8) -> bool {
+        // Now and then, the node returns with an empty folder. Otherwise it restarts from its disk.
         self.restart_without_folder(node) || self.take_step(ModelStep::crash(node, kept, false))
     }
 

@@ -1,4 +1,4 @@
-//! The features of a simulated run, and the pair of features that each seed is sure to have.
+//! The features of a simulation, and the pair of features that each seed is sure to have.
 //!
 //! Many bugs need two rare features at once, such as a compaction and a restart, or a membership
 //! change and a lossy link. Chance can miss some pairs for a long time. So each seed gets one pair
@@ -11,7 +11,8 @@ use crate::erased::dyn_system::SystemSpec;
 use super::swarm::Fault;
 use super::world::ON_OFF_LIMITS;
 
-/// Something that a seed turns on or off.
+/// Something that a seed turns on or off. The name comes from swarm testing, in which each test has
+/// its own random subset of features.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SwarmFeature {
     Fault(Fault),
@@ -26,6 +27,7 @@ pub(super) enum SwarmFeature {
 /// Returns the features that this system can have, with these faults.
 pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeature> {
     let strikes = faults.iter().copied().map(SwarmFeature::Fault);
+    // Retries and operators' requests are either unlimited in a seed, or absent.
     let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Has);
     let others = [
         SwarmFeature::Has(Limit::Reads),
@@ -35,7 +37,8 @@ pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeat
     ];
     let needs = |feature: &SwarmFeature| match feature {
         SwarmFeature::Has(limit) => Some(*limit),
-        // Sessions neither lose nor repeat messages.
+        // Only lossy links lose and repeat messages; ordered connections (sessions) do neither. A
+        // system has lossy links exactly if it can have duplicates.
         SwarmFeature::Losses | SwarmFeature::Copies => Some(Limit::Duplicates),
         SwarmFeature::Fault(_) | SwarmFeature::EarlyTimers => None,
     };

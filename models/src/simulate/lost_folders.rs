@@ -1,10 +1,10 @@
 //! Simulates a node that returns from a crash with an empty folder.
 //!
-//! The node and its peers greet each other by the rules of a server
-//! ([`tribunal_machine::folders`]). If every greeting is refused, the node exits without a message,
-//! and its operator restarts it with its own folder. If a greeting is accepted, the node takes part
-//! with an empty disk, and the properties show the harm. `liveness/lone_node.rs` checks what the
-//! node tells clients before any greeting.
+//! On each new connection, nodes exchange a *greeting* with the ids of their data folders, by the
+//! rules of a server ([`tribunal_machine::folders`]). If every greeting is refused, the node exits
+//! without a message, and its operator restarts it with its own folder. If a greeting is accepted,
+//! the node takes part with an empty disk, and the properties show the harm.
+//! `liveness/lone_node.rs` checks what the node tells clients before any greeting.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::folders::{FolderGuard, FolderId, FolderIds};
@@ -23,6 +23,7 @@ const LOST_EVERY: u64 = 8;
 
 /// The folder that replaces a lost one. The first folder of a node has the node's number.
 pub(super) fn empty_folder() -> FolderIds {
+    // With `true`, the folder is empty.
     FolderIds::new(FolderId(0), true)
 }
 
@@ -30,8 +31,8 @@ impl SimPhase {
     /// Sometimes starts a crashed node with an empty folder. Returns whether the node keeps running
     /// with that folder.
     pub(super) fn restart_without_folder(&mut self, node: NodeId) -> bool {
-        // The digest is as good as a random number, and using it leaves the seed's later steps
-        // unchanged.
+        // The digest of the steps so far is as good as a random number. Using it leaves the random
+        // stream, and so the seed's later steps, unchanged.
         let is_lost = self.digest.is_multiple_of(LOST_EVERY);
         // A node without peers cannot tell a loss from a first start.
         if !is_lost || self.world.state.size() < 2 {
@@ -39,6 +40,8 @@ impl SimPhase {
         }
 
         let mut peers = self.world.state.nodes().filter(|peer| *peer != node);
+        // The guard says how the protocol protects itself against a lost folder. A seeded bug turns
+        // it off.
         let guard = self.world.model.system.folder_guard(node);
         if peers.any(|peer| is_accepted(node, peer, guard)) {
             return self.take_step(ModelStep::folder_loss(node));

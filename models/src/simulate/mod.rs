@@ -1,8 +1,9 @@
 //! Simulation: a cluster in virtual time, driven by a seed.
 //!
-//! Actions come from the model, but a seed chooses one after the other at random instead of trying
-//! all. So a run can be much longer than the paths of a search, with more nodes, clients and
-//! faults. `step_judge.rs` says when each property is judged.
+//! Actions come from the same state space that a search explores, but a seed chooses one after the
+//! other at random instead of trying all. So the simulation of a seed, called a *run* in this
+//! module, can be much longer than the paths of a search, with more nodes, clients and faults.
+//! `step_judge.rs` says when each property is judged.
 //!
 //! A search and a simulation run the same steps and properties. A search keeps every state, so it
 //! copies what a step changes. A simulation changes one state in place (`world.rs`). In tests,
@@ -205,6 +206,8 @@ pub(crate) fn simulate_any(
     let begin = Instant::now();
     let deadline = options.timeout.and_then(|it| begin.checked_add(it));
     let threads = options.threads.max(1);
+    // Watch for flaws of the state machine, such as nondeterminism, which make any verdict
+    // worthless.
     let watch = FlawWatch::begin((spec.name, setup.bug));
     let totals = seeds::run_all(setup, options.seeds, threads, deadline, progress);
     watch.fail_on_flaw()?;
@@ -251,6 +254,7 @@ fn shortest_finding(
     let last = options.seeds.last.min(last);
     let mut seed = first;
     for _ in 1..COMPARED_MAX {
+        // `is_spent_by(0)` is true if no budget at all is left for shortening.
         if best.path.len() <= READABLE_STEPS || seed >= last || budget.is_spent_by(0) {
             break;
         }
@@ -268,6 +272,7 @@ fn shortest_finding(
         let is_same = other.broken.property == best.broken.property;
         if is_same && other.path.len() < best.path.len() {
             best = other;
+            // The report names the first failing seed too, although it shows this seed's path.
             best.failing.first = first;
         }
         seed = next;

@@ -1,4 +1,7 @@
-//! One phase of a simulated run: takes events from the queue and schedules their consequences.
+//! One phase of a simulation: takes events from the queue and schedules their consequences. A seed
+//! has a *safety phase* with faults, and then a *liveness phase* without them.
+//!
+//! A network without sessions is a *bag* of unordered messages. All chances are in thousandths.
 //!
 //! | event | time |
 //! |---|---|
@@ -31,12 +34,13 @@ use super::swarm::{Micros, SwarmConfig};
 use super::world::{SharedEnvelope, SimCluster, TakenStep};
 
 /// The number of messages in flight beyond which a phase ends. That is a hundred for each operation
-/// of a long seed.
+/// of the longest seeds, which have about 250.
 const IN_FLIGHT_MAX: usize = 25_000;
 
 /// A running phase: the cluster, the virtual time, the scheduled events and the active faults.
 pub(super) struct SimPhase {
     pub(super) world: SimCluster,
+    /// The delays, probabilities and faults that the seed has chosen.
     pub(super) conditions: SwarmConfig,
     pub(super) rng: SimRng,
     pub(super) now: Micros,
@@ -111,6 +115,7 @@ impl SimPhase {
     /// on undisturbed.
     pub(super) fn fork(&self, rng: SimRng) -> Self {
         let (world, conditions) = (self.world.fork(), self.conditions.clone());
+        // `Drawn` clients request random operations from the plan, as in the safety phase.
         let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Drawn);
         fork.now = self.now;
         fork.faults = self.faults.only_crashes();
@@ -142,9 +147,9 @@ impl SimPhase {
             }
         }
 
-        // Schedule every copy of a message if all must arrive. Where time waits for messages, a
-        // second copy that never arrived would stop all clocks. Reliable links deliver every copy
-        // too.
+        // Schedule every copy of a message if all must arrive. If the system assumes a bound on
+        // delays, clocks wait for late messages, so a second copy that never arrived would stop
+        // them all. Reliable links deliver every copy too.
         let network = &self.world.state.network;
         let must_all_arrive = self.world.is_lossless() || self.world.has_reliable_links();
         let in_flight: Vec<SharedEnvelope> = if must_all_arrive && network.is_bag() {
@@ -197,6 +202,7 @@ impl SimPhase {
             self.handle_event(event);
         }
         self.counts.virtual_micros += self.now - began;
+        // Check the properties that are only checked now and then.
         self.world.catch_up();
         true
     }
@@ -254,7 +260,9 @@ impl SimPhase {
             .lines
             .is_some()
             .then(|| self.world.state.clone());
-        // Only the safety phase may use up operations on refusals.
+        // If a refusal counts, the operation has failed and is used up. Only the safety phase
+        // allows that, because later phases need their operations. Otherwise the client asks
+        // another node.
         let is_drawn = matches!(self.load, ClientLoad::Drawn);
         self.world.skips_refusals = !(is_drawn && self.conditions.counts_refusals);
         let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
@@ -272,7 +280,8 @@ impl SimPhase {
         if self.world.broken.is_some() {
             return true;
         }
-        // In the middle of a step, wait until the free choice is made.
+        // A node may be in the middle of a step, waiting for a free choice such as a vote. Wait
+        // until that is made.
         if self.world.model.undecided_node(&self.world.state).is_none() {
             self.note_changes(taken.changed);
         }
@@ -337,6 +346,7 @@ impl SimPhase {
                 self.set_timer(node, *timer, *span);
             }
             self.plan_disk(node);
+            // Sometimes crash the node while its writes are pending.
             self.crash_amid_writes(node);
         }
         for envelope in effects.sent() {
@@ -433,6 +443,7 @@ impl SimPhase {
 
     fn arrive(&mut self, envelope: SharedEnvelope) {
         if envelope.is_repeated_request {
+            // `true` delivers the message as a duplicate.
             self.take(ReplayStep::Deliver(envelope, true));
             return;
         }

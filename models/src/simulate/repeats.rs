@@ -1,4 +1,5 @@
-//! Clients that repeat planned operations as often as a liveness stage needs.
+//! Clients that repeat planned operations as often as needed. The stages in `liveness/`, which test
+//! a simulated cluster after its faults, use them.
 //!
 //! A plan has only a few dozen operations, because their history is checked. Repeated requests stay
 //! outside the history, so only the arrival of their responses counts.
@@ -78,6 +79,8 @@ impl SimPhase {
 
     /// Sends a planned operation to a node again, outside the history.
     pub(super) fn repeat(&mut self, operation: usize, node: NodeId) {
+        // A node that waits for a free choice, such as a vote, takes no other input. So make those
+        // choices first.
         self.make_choices();
         if self.world.broken.is_some() {
             return;
@@ -93,6 +96,7 @@ impl SimPhase {
         repeats.open.insert(number, (operation, node));
 
         let taken = self.world.repeat(operation, node, number);
+        // Count the step, and schedule its messages, timers and writes.
         self.follow_up(taken);
     }
 }

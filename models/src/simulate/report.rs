@@ -34,7 +34,7 @@ pub struct Report {
     pub seeds_run: u64,
     /// The conclusion.
     pub verdict: Verdict,
-    /// The duration, without shortening a path.
+    /// The time that the seeds took. It leaves out the time for shortening a counterexample.
     pub time: Duration,
     /// Counters of all seeds.
     pub counts: Counts,
@@ -54,9 +54,10 @@ pub struct FailingSeed {
     pub seed: u64,
     /// The first failing seed, whose path may be longer.
     pub first: u64,
-    /// The seed's conditions, as text.
+    /// The conditions that the seed chose, such as the cluster size, delays and faults, as text.
     pub conditions: Vec<(&'static str, String)>,
-    /// The number of actions until the violation.
+    /// The number of actions that the seed had drawn at random until the violation, before its path
+    /// was shortened.
     pub drawn: usize,
 }
 
@@ -126,8 +127,10 @@ impl Report {
         let verdict = verdict(spec, options, &totals, found.is_some());
         let system = (spec.build)(&(spec.default_bounds)(), bug);
         let own = system.properties().into_iter();
-        // List only what the simulation checked: no optional properties, no recovery paths, no dead
-        // messages with a seeded bug, and no liveness property that no seed tested.
+        // List only what the simulation checked. That leaves out: optional properties; properties
+        // about all paths, except those of the final state (`is_of_end`); with a seeded bug, the
+        // property that messages declared harmless have no effect; and liveness properties that no
+        // seed tested.
         let always = own
             .filter(|property| !property.is_optional)
             .filter(|it| it.is_of_end() || !matches!(it.check, CheckKind::Recoverable(_)))
@@ -141,6 +144,7 @@ impl Report {
             .map(|(name, about)| {
                 let mut report = PropertyReport::always(name, about, verdict == Verdict::Valid);
                 if let Some(found) = found.filter(|found| found.broken.property == name) {
+                    // With `false`, the path is not known to be the shortest.
                     report.set_violation(found.broken.why.clone(), found.path.clone(), false);
                     report.script = Some(found.script.clone());
                     report.hint = with_general_hints([found.faults.clone()], spec, name);
@@ -154,6 +158,7 @@ impl Report {
         goals.sort_by_key(|(name, _)| position(**name).unwrap_or(names.len()));
         // A missed goal is no violation: another seed might reach it.
         let goals = goals.iter();
+        // With `true`, a goal that no seed reached is shown as not reached, instead of unknown.
         let goals = goals.map(|(name, it)| PropertyReport::goal(name, it.about, it.runs, true));
         let distinct = |(name, all)| (name, BTreeSet::from_iter(all).into_iter().collect());
         let properties = always.chain(goals).collect();
@@ -214,6 +219,7 @@ fn verdict(
         None if !has_clients && totals.counts.steps == 0 => {
             Verdict::Unknown("nothing happened in any seed".to_owned())
         }
+        // `operations[0]` counts the completed operations.
         None if has_clients && totals.counts.operations[0] == 0 => {
             Verdict::Unknown("no operation was answered in any seed".to_owned())
         }

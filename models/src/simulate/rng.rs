@@ -6,18 +6,26 @@ use rand_chacha::ChaCha8Rng;
 
 pub(super) struct SimRng(ChaCha8Rng);
 
-/// The parts of a run. Each has its own random stream, so that they do not affect each other.
+/// The parts of a seed's simulation. Each has its own random stream, so that they do not affect
+/// each other.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum RngStream {
+    /// The cluster size, delays and faults of the seed.
     Conditions,
+    /// The steps of the phase with faults.
     Safety,
+    /// The choice of the nodes that are healed at the end.
     Core,
+    /// The first steps after the heal.
     Liveness,
+    /// The unusual settings and the workload.
     Variety,
     /// The heal in the middle of a run.
     Fork,
+    /// The choice of a long, small or busy seed.
     Length,
-    /// The stages of the liveness phase that run on a copy.
+    /// The later stages of the liveness phase. Each runs on its own copy of the cluster, so that
+    /// they do not disturb each other.
     Calm,
     /// The links of a partial partition.
     Links,

@@ -32,9 +32,9 @@ const LONG_HISTORY: &str = "a long history is judged";
 /// The number of states of a run from which the cluster must recover, evenly spread.
 const RECOVERIES: u64 = 3;
 
-/// In one of this many seeds, the last recovery is *thorough*: it also asks each node, watches
-/// leaders and measures a node. That takes a few times as long as a seed, and such bugs seldom need
-/// rare faults.
+/// In one of this many seeds, the last recovery is *thorough*. It also checks that each node
+/// answers a new request, that a leader stays, and that a node's memory does not grow. That takes a
+/// few times as long as a seed, and such bugs seldom need rare faults.
 const THOROUGH_EVERY: u64 = 8;
 
 /// The outcome of one seed.
@@ -46,6 +46,7 @@ pub(super) struct SeedRun {
     pub(super) broken: Option<Violation>,
     /// The choices before the violation, or before the liveness phase if that failed.
     pub(super) taken: Vec<SimChoice>,
+    /// The cluster size, delays and faults that the seed has chosen.
     pub(super) conditions: SwarmConfig,
     pub(super) core: Vec<NodeId>,
     /// True if the latest recovery was thorough.
@@ -60,6 +61,7 @@ pub(super) struct SeedRun {
 /// The setup that all seeds of a simulation share.
 pub(crate) struct SimSetup<'a> {
     pub(super) spec: &'a SystemSpec,
+    /// The settings whose values the user has fixed for all seeds.
     pub(super) fixed: &'a [(&'static str, u8)],
     pub(super) bug: Option<&'static str>,
     pub(super) space: SwarmSpace,
@@ -191,8 +193,8 @@ impl SeedRunner<'_> {
             if self.outcome.broken.is_none() {
                 continue;
             }
-            // The copy has failed. A panic in formatting takes precedence, because no path could
-            // show such a state.
+            // The copy has failed. If a node's `Debug` or description panics, report that instead,
+            // because no path could show such a state.
             safety.world.broken = safety.world.format_panic();
             if safety.world.broken.is_some() {
                 break;
@@ -214,10 +216,13 @@ impl SeedRunner<'_> {
     fn recover(&mut self, mut safety: SimPhase, core_rng: &mut SimRng) -> Option<()> {
         self.outcome.has_stalled = false;
         if safety.world.broken.is_none() {
-            // Heal all nodes in a seed with varied settings or without faults. A node that stays
-            // down is a fault too.
+            // Heal all nodes in a seed with unusual settings, with which the system may tolerate
+            // fewer failures. Also do so in a seed without faults, because a node that stays down
+            // is a fault too.
             let needs_all = safety.conditions.is_varied || safety.conditions.faults.is_empty();
             self.outcome.core = draw_core(&safety.world, needs_all, core_rng);
+            // An empty core means that no set of nodes must make progress. All nodes are then
+            // healed, for the other stages.
             safety.heal(&core_or_all(&safety.world, &self.outcome.core));
         }
         self.add_phase(&mut safety);
@@ -254,8 +259,8 @@ impl SeedRunner<'_> {
         Some(())
     }
 
-    /// Checks a long history, which the steps have not done, and records if the check of any
-    /// history gave up.
+    /// Checks the clients' history, and records if the check gave up. Steps check only a history of
+    /// up to 32 operations, which can be done incrementally. A longer one is first checked here.
     fn judge_whole_history(&mut self, world: &mut SimCluster) {
         if world.broken.is_some() {
             return;

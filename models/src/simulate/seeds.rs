@@ -26,6 +26,7 @@ pub(super) struct SeedTotals {
     /// The number of seeds that finished without gaps, including the failing one.
     pub(super) seeds: u64,
     pub(super) counts: Counts,
+    /// A hash of all steps of these seeds, which is the same whenever they run.
     pub(super) digest: u64,
     pub(super) failing: Option<u64>,
     /// The first seed whose history was too hard to judge.
@@ -178,6 +179,7 @@ impl SeedTotals {
         self.counts.add(&next.counts);
         self.digest = content_hash(self.digest, &next.digest);
         self.failing = next.failed.then_some(next.seed);
+        // The counts are a public struct without a field for this, so it is stored among the goals.
         if next.counts.goals.contains_key(UNJUDGED_HISTORY.0) {
             self.unjudged.get_or_insert(next.seed);
         }

@@ -1,8 +1,10 @@
 //! Shortens the path to a violation and replays it.
 //!
-//! A run is a list of random choices. A *candidate* is a part of this list, without the choices
-//! that are no longer possible. It replaces the list if it violates the same property. The liveness
-//! phase is not shortened. It runs again after the shorter safety phase, with its own random
+//! A simulation is a list of random choices. A *candidate* is a part of this list, without the
+//! choices that are no longer possible. It replaces the list if it violates the same property.
+//!
+//! Only the *safety phase*, in which faults are injected, is shortened. The *liveness phase*, which
+//! tests progress after the faults, runs again after the shorter safety phase, with its own random
 //! stream.
 
 use std::cell::Cell;
@@ -32,7 +34,8 @@ pub(super) struct SeedFinding {
     pub(super) broken: Violation,
     pub(super) path: Vec<PathStep>,
     pub(super) script: Script,
-    /// The faults on the path, if an assumption could rule them out.
+    /// Advice on the faults on the path, if the protocol could rule them out by an assumption, such
+    /// as that no node crashes.
     pub(super) faults: Option<String>,
 }
 
@@ -84,6 +87,8 @@ pub(super) fn shorten_outcome(
     stopped: &dyn Fn() -> bool,
 ) -> Option<SeedFinding> {
     let property = outcome.broken.as_ref()?.property;
+    // Repeat the liveness phase as it failed: with the same healed nodes (`core`) and the same
+    // stages.
     let liveness = LivenessPhase {
         seed: outcome.seed,
         conditions: &outcome.conditions,
@@ -159,8 +164,10 @@ fn without_any_group(list: Vec<SimChoice>, attempt: &mut Attempt<'_, SimChoice>)
 const GROUPS: usize = 4;
 
 /// Returns the groups of a choice: by its kind, by its node, by both, and by messages of one kind
-/// on one link.
+/// on one link. The choice's flag for lost responses plays no part.
 fn group_keys((step, _): &SimChoice) -> [u64; GROUPS] {
+    // The numbers 0, 1 and 2 only keep the hashes of the three variants apart. `copy` marks a
+    // duplicate.
     let (kind, node, link) = match step {
         ReplayStep::Deliver(envelope, copy) => {
             let link = content_hash(0, &(envelope.from, envelope.to, envelope.kind));
@@ -193,8 +200,9 @@ fn without_groups<T: Clone>(
     })
 }
 
-/// Removes two choices at a time, such as a request and its response. It stops once the budget is
-/// `spent`, because merely listing all pairs would take minutes.
+/// Removes two choices at a time, such as a request and its response. `kept` tries a candidate, and
+/// returns the choices that it kept. The search stops once the budget is `spent`, because merely
+/// listing all pairs would take minutes.
 fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<'_, T>) -> Vec<T> {
     let mut best = list;
     let mut first = 0;
@@ -235,6 +243,7 @@ impl PathShrinker<'_> {
         let still = match broken {
             None if self.has_stalled => self.stalls(),
             None if self.property == NO_PANIC => self.world.format_panic().is_some(),
+            // Steps do not check a history of more than 32 operations.
             None if self.is_of_long_history() => {
                 let broken = self.world.judge_history().and_then(Result::err);
                 self.cost += LONG_HISTORY_COST;
@@ -290,10 +299,12 @@ impl PathShrinker<'_> {
         self.replay(choices);
         let world = self.world;
         let walk = world.model.path_of(choices)?;
+        // Number the steps from 1. None belongs to a prefix.
         let mut path = world.model.path_steps(&walk, 1, false);
         let script = world.model.script(&walk);
         let faults = name_faults(&world.model, setup.spec, &walk, 1);
         let finding = |broken, path| SeedFinding {
+            // Advice on ruling faults out is for a user's own mistake. A seeded bug is deliberate.
             faults: faults.filter(|_| setup.bug.is_none()),
             failing,
             broken,

@@ -1,5 +1,5 @@
-//! Replays the choices of a run after shortening has removed others, and substitutes similar
-//! choices for those that have become impossible.
+//! Replays the *choices* of a simulation, the steps that it took, after shortening has removed some
+//! of them. Similar choices replace those that have become impossible.
 
 use crate::steps::action::{ModelStep, ReplayStep};
 
@@ -8,6 +8,7 @@ use super::world::{SharedEnvelope, SimCluster};
 
 impl SimCluster {
     /// Takes a choice or, if it is impossible, a similar one. Returns the choice that was taken.
+    /// `is_lost` is true if the step's responses do not reach their clients.
     pub(super) fn take_similar(&mut self, (step, is_lost): &SimChoice) -> Option<SimChoice> {
         if let Some(taken) = self.take(step, &mut || *is_lost) {
             return Some((step.clone(), taken.answer_lost));
@@ -25,6 +26,7 @@ impl SimCluster {
             ReplayStep::Deliver(ref envelope, copy) => {
                 Some(ReplayStep::Deliver(self.similar_message(envelope)?, copy))
             }
+            // The message to lose is not in flight, which has the same effect.
             ReplayStep::Lose(_) => None,
             ReplayStep::Step(mut step) => {
                 match &mut step {

@@ -1,11 +1,12 @@
 //! Checks a simulated cluster after each step. Only the properties that read a changed part of the
 //! state are evaluated.
 //!
-//! A *light* run defers the properties whose violations last, and checks them once for several
-//! steps. A run that has failed is repeated without deferring, to find the step.
+//! A simulation is normally *light*: it defers the properties whose violations last, and checks
+//! them once for several steps. A simulation that has failed is repeated without deferring, to find
+//! the step.
 //!
-//! A long seed defers all properties of states. Its history is checked as a whole, after each
-//! recovery.
+//! A *long* seed, which has hundreds of operations, defers all properties of states. Its history is
+//! checked as a whole, each time that the faults have been healed and the cluster has recovered.
 
 use crate::definition::system::Violation;
 use crate::erased::dyn_system::CheckKind;

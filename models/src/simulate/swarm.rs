@@ -1,16 +1,18 @@
-//! The conditions of a run, which each seed first chooses at random: cluster size, requests,
-//! delays, and the kinds and frequency of faults.
+//! The conditions of a *run*, which here is the simulation of one seed. Each seed first chooses
+//! them at random: cluster size, requests, delays, and the kinds and frequency of faults.
 //!
 //! This is swarm testing (Groce et al., ISSTA 2012). A run that can do everything does a little of
 //! everything, and misses states that need much of one thing or none of another. So each seed
 //! leaves out most kinds of faults and overdoes others.
 //!
-//! - Unless a system has tuned its own searches, three seeds in ten are *small*: three nodes, a few
-//!   operations on one key at nearly the same time, and many lost and late messages.
-//!   Half of the others are *busy*: as many operations as a short history has, most of which get an answer.
+//! - Three seeds in ten are *small*: three nodes, a few operations on one key at nearly the same
+//!   time, and many lost and late messages. Half of the others are *busy*: as many operations as a
+//!   short history has, most of which get an answer. A *tuned* system, which declares its own
+//!   minimal searches (`bases`), has neither kind.
 //! - Every hundredth seed is *long*, if the system allows it: about 200 operations, and no retries.
 //! - Seeds also try each setting of a `Protocol` at its least value, and at one above its default.
-//!   Seeds that borrow settings from the searches test recovery only with all nodes up.
+//!   They also borrow the values that the system's predefined searches use. Seeds with such
+//!   settings test recovery only with all nodes up.
 //! - Half of the seeds take their operations from a workload of `run`, and half from the model.
 
 use std::collections::BTreeSet;
@@ -37,7 +39,8 @@ pub(super) struct SwarmConfig {
     pub(super) bounds: Bounds,
     /// The workload and its operations, unless clients follow the system's plan.
     pub(super) workload: Option<(&'static str, Vec<WorkloadOp>)>,
-    /// True if a setting has a value that the system's rule for progress may not expect.
+    /// True if a setting has an unusual value. The system's `must_progress`, which says how many
+    /// nodes it needs, may not allow for that value.
     pub(super) is_varied: bool,
 
     /// The election timeout. Election timers take one to two times this long.
@@ -83,6 +86,7 @@ pub(super) struct SwarmConfig {
     /// node.
     pub(super) counts_refusals: bool,
     pub(super) duration: Micros,
+    /// The maximum number of steps of the phase with faults.
     pub(super) steps: u64,
 }
 
@@ -105,8 +109,8 @@ named_enum! {
     }
 }
 
-/// The number of writes that are kept for the liveness phase. Leaders that are about to step down
-/// may lose some.
+/// The number of writes that are kept for the *liveness phase*, which tests progress after the
+/// faults. Leaders that are about to step down may lose some.
 pub(super) const RESERVED: u8 = 4;
 
 /// One seed in this many is long, if the system allows it. A long seed takes as long as ten others.
@@ -128,6 +132,7 @@ pub(super) const SMALL_NODES: u8 = 3;
 /// The faults, features and settings that seeds choose from.
 pub(super) struct SwarmSpace {
     faults: Vec<Fault>,
+    /// The things that a seed turns on or off, such as a kind of fault or lossy links.
     pub(super) features: Vec<SwarmFeature>,
     /// The values of each setting that the system lists.
     listed: SettingValues,
@@ -140,7 +145,8 @@ type SettingValues = Vec<(&'static str, Vec<u8>)>;
 
 impl SwarmSpace {
     pub(super) fn new(spec: &SystemSpec, fixed: &[(&'static str, u8)], faults: Vec<Fault>) -> Self {
-        // A system with bases has chosen its sizes and its settings by itself.
+        // A system that declares its own minimal searches (`bases`) has chosen its sizes and its
+        // settings by itself.
         let is_tuned = !(spec.bases)().is_empty();
         let (profiles, features) = ((spec.profiles)(), (spec.features)());
         let other_values = |setting: &Setting| {
@@ -211,8 +217,8 @@ impl SwarmConfig {
             .with(Limit::Operations, writes)
             .with(Limit::Reads, reads);
 
-        // Prefer the system's plan, which keeps to one key. A workload that the user has chosen
-        // stays.
+        // Prefer the system's own plan of operations, which keeps to one key. `None` stands for it
+        // in the list of workloads. A workload that the user has chosen stays.
         let has_plan = setup.spec.workloads.iter().any(Option::is_none);
         let workload = small.workload.clone().filter(|_| !has_plan);
         let delay = small.election / rng.one_of(&[2, 4, 8]);
@@ -243,6 +249,7 @@ impl SwarmConfig {
             .with_nodes(setup, SMALL_NODES)
             .filter(|_| rng.chance(700));
         let busy = small.unwrap_or(self);
+        // The system's ranges for the random choices of a seed.
         let draws = (setup.spec.draws)();
         let reads = busy.bounds.get(Limit::Reads).min(rng.between(1, 8) as u8);
         let writes = draws.operations_max + draws.reads_max - reads;
@@ -465,7 +472,8 @@ const WAIT_FACTOR: u64 = 4;
 /// The number of attempts to choose settings that do not conflict with the fixed ones.
 const DRAWS_MAX: usize = 100;
 
-/// Chooses the cluster size, the settings, the numbers of operations, and the on-off limits.
+/// Chooses the cluster size, the settings and the numbers of operations. Also turns retries and
+/// each kind of operator's request on or off.
 fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) -> Bounds {
     let (spec, values) = (setup.spec, &setup.space.listed);
     let draws = (spec.draws)();

@@ -1,4 +1,5 @@
-//! The cluster of a simulation, which takes one step after the other and keeps no earlier state.
+//! The cluster of a simulation, which takes one step after the other and keeps no earlier state. A
+//! *run* here is the simulation of one seed.
 //!
 //! A search computes a new state for each step, because it needs the old state too. Here the same
 //! code of nodes, observers and properties works on the state in place. A copy of the cluster
@@ -30,10 +31,12 @@ use super::step_judge::StepJudge;
 
 /// A cluster's state, with everything that is needed to change it in place and to check it.
 pub(super) struct SimCluster {
+    /// The system with its bounds, as searches use it too.
     pub(super) model: Rc<AnyModel>,
     pub(super) state: AnyCluster,
     pub(super) broken: Option<Violation>,
-    /// The span with which each running timer was set.
+    /// The kind of length with which each running timer was set, such as a heartbeat or an election
+    /// timeout.
     pub(super) spans: TimerSpans,
     pub(super) judge: StepJudge,
     /// The effects of the last step on its node.
@@ -43,10 +46,10 @@ pub(super) struct SimCluster {
     /// True if a request that is refused at once counts as not made, so that its client can ask
     /// another node.
     pub(super) skips_refusals: bool,
-    /// The rules about steps that apply only in some states.
+    /// The names of the *rules*, the properties of a single step, that apply only in some states.
     conditional_rules: Rc<[&'static str]>,
-    /// True if properties are checked. If false, the ghost and the history stay unchanged, and only
-    /// a panic is a violation.
+    /// True if properties are checked. If false, the ghost (the system's record of past events) and
+    /// the history stay unchanged, and only a panic is a violation.
     is_judged: bool,
 }
 
@@ -105,8 +108,10 @@ impl SimCluster {
             reductions: Reductions::NONE,
         };
         let system = spec.system(drawn, bug, operations);
+        // The 0 is the salt for fingerprints, which a simulation does not need.
         let mut model = AnyModel::new(system.clone(), spec, settings, 0);
-        // Messages are declared dead by an argument about the correct version.
+        // Report a *dead* message, which the system declares harmless, if it has an effect after
+        // all. That declaration only holds without a seeded bug.
         model.judges_dead = bug.is_none();
         let mut state = model.start.clone();
 
@@ -178,6 +183,7 @@ impl SimCluster {
         self.memos.fill(NodeMemo::default());
     }
 
+    /// Returns whether the network is a bag: it has no sessions, and keeps no order.
     pub(super) fn is_bag(&self) -> bool {
         self.state.network.is_bag()
     }
@@ -187,11 +193,12 @@ impl SimCluster {
         self.model.synchrony.is_some()
     }
 
-    /// Returns whether the host resends, so that only a crash loses messages.
+    /// Returns whether the runtime resends lost messages, so that only a crash loses any.
     pub(super) fn has_reliable_links(&self) -> bool {
         self.model.links.are_reliable()
     }
 
+    /// Checks that the healed nodes in `core` have no unfinished work.
     pub(super) fn left_behind(&self, core: &[NodeId]) -> Judgement {
         self.model.system.left_behind(&self.state, core)
     }
@@ -229,8 +236,10 @@ impl SimCluster {
             ReplayStep::Deliver(envelope, _) => Some(envelope),
             ReplayStep::Lose(_) | ReplayStep::Step(_) => None,
         };
-        // After a free choice, everything counts as changed: no property has seen what the first
-        // part of the step changed.
+        // A node can pause in the middle of a step for a *free choice*, such as a vote. After the
+        // choice, everything counts as changed, because no property has seen what the first part of
+        // the step changed. The messages and the budgets (`BEYOND_CORE`) count as changed in every
+        // step.
         let is_choice = matches!(step, ModelStep::Choose { .. });
         let mut taken = TakenStep {
             step,
@@ -262,6 +271,7 @@ impl SimCluster {
     pub(super) fn repeat(&mut self, operation: usize, node: NodeId, number: u32) -> TakenStep {
         debug_assert!(!self.is_judged);
         let mut taken = TakenStep {
+            // With `false`, this is a first attempt and not a retry.
             step: ModelStep::request(operation, node, false),
             answer_lost: false,
             changed: Parts::BEYOND_CORE,
@@ -352,6 +362,8 @@ impl SimCluster {
 
     /// Updates the rest of the state after the node has reacted, and returns the first violation.
     fn complete(&mut self, taken: &mut TakenStep) -> Option<Violation> {
+        // `touched` marks the nodes that this step changes, and `changed` the kinds of parts. Both
+        // limit what is checked again.
         self.state.touched = 0;
         self.update_budget(taken.step);
         self.update_faults(taken);
@@ -370,6 +382,8 @@ impl SimCluster {
     }
 
     fn update_budget(&mut self, step: ModelStep) {
+        // Refill the budgets, so that they never run out. Then spend one, so that the state equals
+        // that of a search.
         self.state.reset_budget(&self.model.settings.bounds);
         if let Some(limit) = step.spent_limit() {
             self.state.budget.spend(limit);
@@ -391,6 +405,8 @@ impl SimCluster {
     }
 
     fn update_network(&mut self, step: ModelStep) {
+        // On an ordered link, losing a message also loses all later ones, unless one of its ends
+        // has restarted.
         let loses_rest = step.loses_rest(&self.state);
         step.apply_to(&mut self.state.network, self.model.links, loses_rest);
         for envelope in self.effects.sent() {
@@ -409,6 +425,8 @@ impl SimCluster {
         }
     }
 
+    /// Passes the step to the ghost. Returns the first violation, with the index of the event that
+    /// caused it.
     fn observe_node(&mut self, taken: &mut TakenStep) -> Option<(usize, Violation)> {
         let id = taken.step.node().filter(|_| !self.effects.is_no_op())?;
         let AnyCluster { nodes, ghost, .. } = &mut self.state;
@@ -416,6 +434,7 @@ impl SimCluster {
         let (is_written, broken) = self.stepper.observe(ghost.make_mut(), at, &self.effects);
 
         self.state.touched |= 1 << id.0 | if is_written { GHOST } else { 0 };
+        // `shows_other` is true if properties would see a different state machine.
         taken.changed |= Parts::MACHINES.only_if(self.effects.shows_other)
             | Parts::DISKS.only_if(self.effects.wrote)
             | Parts::CLOCKS.only_if(matches!(taken.step, ModelStep::Tick { .. }))

@@ -16,8 +16,8 @@
 //! | `Never`, `Redirect` | has failed, unless another of its requests may have been accepted |
 //! | `Unknown`, or none | stays open: it may have taken effect, or may still |
 //!
-//! A failed operation can be retried while the budget allows it. For its client, it then never
-//! failed.
+//! A failed operation can be retried while the bound on retries allows it. For its client, it then
+//! never failed.
 //!
 //! The history is checked incrementally, and failed operations are left out. That takes one bit of
 //! a 32-bit set for each operation. So a longer history, as some simulations have, keeps the order
@@ -195,8 +195,8 @@ impl<R: Clone, O: Specification> History<R, O> {
         matches!(self.judge, HistoryJudge::Long(_))
     }
 
-    /// Lets the checker of a short history give up. A seed can have twenty open operations, and the
-    /// search for their order would then fill the memory.
+    /// Lets the checker of a short history give up. In a simulation, twenty operations can be open
+    /// at once, and the search for their order would then fill the memory.
     pub(crate) fn limit_effort(&mut self) {
         if let Some(judge) = self.incremental() {
             judge.give_up_after(DEAD_ENDS_MAX);
@@ -248,7 +248,8 @@ impl<R: Clone, O: Specification> History<R, O> {
         }
     }
 
-    /// Records a request, which may be a retry. `call` is its meaning to the checked object.
+    /// Records a request, which may be a retry. `call` is its meaning to the checked object, or
+    /// `None` if the operation is not checked.
     pub(crate) fn request(&mut self, index: usize, node: NodeId, call: Option<O::Call>) {
         // The first request fixes the operation's place in real time.
         if self.operations[index].attempts == 0 {
@@ -296,6 +297,7 @@ impl<R: Clone, O: Specification> History<R, O> {
         match outcome {
             Outcome::Ok(result) => {
                 match &mut self.judge {
+                    // The checker does not know an operation that was requested without a `call`.
                     HistoryJudge::Short(judge) if judge.knows(index) => {
                         judge.complete(index, returned(&result));
                     }

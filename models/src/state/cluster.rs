@@ -3,6 +3,9 @@
 //! The state ([`AnyCluster`]) has the same type for every system and consists of a few handles
 //! ([`Shared`]) to components that millions of states share. A system reads it through the methods
 //! of [`Cluster`], with its own types.
+//!
+//! These methods call `record_read`, so a search learns which parts of a state the properties read.
+//! A *shortcut* is a way to skip steps or states that differ only in parts that no property reads.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -29,6 +32,7 @@ pub struct AnyCluster {
     pub(crate) nodes: SmallVec<[Shared<AnyNode>; 5]>,
     pub(crate) network: Network,
     pub(crate) history: Shared<AnyHistory>,
+    /// The system's own record of past events, which its properties read.
     pub(crate) ghost: Shared<AnyValue>,
     pub(crate) budget: Budget,
     /// True if a node crashed or stopped, or a session broke. Prefixes aside, this follows from the
@@ -37,6 +41,8 @@ pub struct AnyCluster {
     /// A bit set of the nodes that stopped for good.
     pub(crate) halted: u32,
     pub(crate) broken: Option<Shared<Violation>>,
+    /// A number that varies the hashes from search to search, so that other states collide. All
+    /// states of a search have the same salt, so it is not compared.
     pub(crate) salt: u64,
     /// A bit set of the nodes that the last action touched, with [`GHOST`] if the ghost changed, or
     /// [`ALL_TOUCHED`] if everything must be judged. Not part of the state: it only saves repeating
@@ -69,6 +75,8 @@ impl AnyCluster {
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
+        // If a bound is `any`, the search does not count what is spent. `COUNTS` records that a
+        // property needs the count.
         record_read(Parts::BUDGETS | Parts::COUNTS.only_if(limit.may_be_any()));
         self.budget.left(limit)
     }
@@ -144,7 +152,8 @@ impl AnyCluster {
         self.nodes[usize::from(node.0) - 1].make_mut()
     }
 
-    /// The first node that waits for a free choice. While there is one, nothing else happens.
+    /// The first node that waits for a *free choice*: a decision in the middle of a step, such as a
+    /// vote, whose every case the search tries. While there is such a node, nothing else happens.
     pub(crate) fn undecided_node(&self) -> Option<NodeId> {
         self.nodes().find(|id| self.node(*id).choice.cases > 0)
     }
@@ -288,6 +297,7 @@ impl<S: ModelSystem> Cluster<S> {
     /// Every message in flight. Where links may duplicate messages, equal messages are listed once.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
         record_read(Parts::MESSAGES | Parts::COUNTS);
+        // Reliable links never duplicate a message, so each copy was really sent.
         let counts_copies = Assumptions::of::<S::Machine>().links.are_reliable();
         let copies = self.network.further_copies().filter(move |_| counts_copies);
         let all = self.network.handles().chain(copies);

@@ -1,8 +1,9 @@
 //! The effects of an action, as differences between states.
 //!
 //! The core of a state consists of its nodes, which of them have stopped, the clients' history and
-//! the ghost. The rest is the network and the budgets. A million states share some ten thousand
-//! cores, so the effect on the core ([`CoreDelta`]) is kept apart from the rest and can be cached.
+//! the *ghost*, which is the system's own record of past events. The rest is the network and the
+//! budgets. A million states share some ten thousand cores, so the effect on the core
+//! ([`CoreDelta`]) is kept apart from the rest and can be cached.
 //!
 //! ```text
 //!   core, action ----> CoreDelta ----+
@@ -37,7 +38,8 @@ pub(crate) struct CoreDelta {
 /// the allocator.
 pub(crate) type SentMessages = SmallVec<[Shared<AnyEnvelope>; 2]>;
 
-/// The effect on the network.
+/// The effect on the network. A network is either a *bag* of unordered messages, or ordered
+/// *sessions* like TCP connections.
 #[derive(Clone)]
 pub(crate) enum NetworkDelta {
     /// A bit set of slots in a bag whose messages are gone. Sent messages are added afterwards.
@@ -104,6 +106,8 @@ impl AnyCluster {
     /// Builds the successor from an action and its effects.
     pub(crate) fn apply(&self, action: &Action, effect: &CoreDelta, traffic: NetworkDelta) -> Self {
         let mut nodes = self.nodes.clone();
+        // The parts that the action changed. Properties about other parts need not be checked
+        // again.
         let mut touched = 0;
         if let Some(NodeOutcome { id, node, .. }) = action.outcome() {
             nodes[usize::from(id.0) - 1] = node.clone();
@@ -112,6 +116,7 @@ impl AnyCluster {
         if effect.ghost.is_some() {
             touched |= GHOST;
         }
+        // Any property may depend on which nodes have stopped, so all are checked again.
         if effect.halted != self.halted {
             touched = ALL_TOUCHED;
         }
@@ -136,6 +141,7 @@ impl AnyCluster {
             had_faults: effect.had_faults,
             halted: effect.halted,
             broken: effect.broken.clone(),
+            // The salt varies the hashes, and is the same in all states of a search.
             salt: self.salt,
             touched,
             tables: self.tables.clone(),

@@ -28,11 +28,13 @@ pub struct NodeLabel {
     /// The number of outputs that wait for those persists.
     pub(crate) held: usize,
     pub(crate) choice: ChoiceLabel,
-    /// True if the node has ever crashed. Only recorded with reliable links.
+    /// True if the node has ever crashed. Only recorded with reliable links, whose guarantees end
+    /// with a node's crash.
     pub(crate) has_crashed: bool,
 }
 
-/// The free choice that a node waits for.
+/// The *free choice* that a node waits for: a decision in the middle of a step, such as a vote,
+/// whose every case the search tries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ChoiceLabel {
     /// The number of cases; 0 if the node is decided.
@@ -106,8 +108,8 @@ fn set_timers<S: ModelSystem>(system: &S, node: &Node<S::Machine>) -> Box<[SetTi
     timers
 }
 
-/// Caps the pending persists at 255, the most that one step completes. A long seed can have more,
-/// which then wait for their turn.
+/// Caps the pending persists at 255, the most that one step completes. A simulation with hundreds
+/// of operations can have more, which then wait for their turn.
 fn steppable(outstanding: usize) -> u8 {
     u8::try_from(outstanding).unwrap_or(u8::MAX)
 }

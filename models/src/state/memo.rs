@@ -1,11 +1,14 @@
 //! The cache of a search: interns the components of states and remembers the results of steps.
 //!
 //! Millions of steps consist of a few thousand different ones: the same node receives the same
-//! message in many clusters. A reaction depends only on the node, its effect on the ghost only on
-//! the ghost and the reaction, and its effect on the clients' history only on the history and the
-//! answers. Each is computed once. Keys are the numbers of interned components and thus exact. They
-//! are kept small: there are tens of thousands, stored twice, while a state takes a dozen bytes.
-//! A [`FactCache`] keeps only recent results, by a hash of such numbers.
+//! message in many clusters. A reaction depends only on the node. Its effect on the *ghost*, the
+//! system's own record of past events, depends only on the ghost and the reaction. Its effect on
+//! the clients' history depends only on the history and the answers. Each is computed once.
+//!
+//! Keys are the numbers of interned components and thus exact. Keys are kept small, because there
+//! are tens of thousands, while a state takes a dozen bytes. A key may also be stored twice: in a
+//! shared table, and in a thread's cache in front of it. A [`FactCache`] keeps only recent results,
+//! by a hash of such numbers.
 //!
 //! A reported path is replayed without this cache.
 
@@ -84,6 +87,8 @@ impl ReactionKey {
     /// reactions of a node next to each other, because a state needs several of them.
     fn by_node(self) -> u64 {
         let (node, event) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
+        // From the highest bit: the upper 26 bits of the event, the 32 bits of the node, and the
+        // lowest 6 bits of the event.
         event >> 6 << 38 | node << 6 | event & 0x3f
     }
 }
@@ -99,9 +104,10 @@ pub(crate) struct NextValue<T: 'static> {
 /// rare.
 pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
-/// The number of bytes of interned values that count as one state. With its allocations and
-/// remembered steps, a value takes about six times its content, so a million such states take about
-/// 200 MB.
+/// The number of bytes of interned values that count as one state against the search's limit on
+/// states. That limit thus also bounds the memory of a search with large states. With its
+/// allocations and remembered steps, a value takes about six times its content, so a million such
+/// states take about 200 MB.
 const BYTES_PER_STATE: u64 = 32;
 
 /// The number of states' worth of interned values that a search gets for free. Most searches stay
@@ -148,6 +154,7 @@ type HistoryKey = (u32, Option<u8>, u32, bool, bool);
 
 impl StepCache {
     pub(crate) fn new(salt: u64, threads: usize) -> Self {
+        // Reactions are not looked up by content, so their hash is 0. The no-op is reaction number 0.
         let no_op = SharedEntry::leaked(0, 0, AnyReaction::NoOp);
         StepCache {
             nodes: InternTable::new(salt),
@@ -192,6 +199,8 @@ impl StepCache {
         self.frees_values.store(true, Ordering::Relaxed);
     }
 
+    /// Returns whether two unequal values had the same hash, as happens if a `Hash` leaves out a
+    /// field.
     pub(crate) fn has_partial_hash(&self) -> bool {
         self.nodes.has_partial_hash()
             || self.envelopes.has_partial_hash()
@@ -199,6 +208,7 @@ impl StepCache {
             || self.ghosts.has_partial_hash()
     }
 
+    /// Records whether a node reacted to a message of this kind, for the report of the check.
     pub(crate) fn record_kind(&self, kind: u64, reacts: bool, name: impl FnOnce() -> String) {
         let mut handled = self.handled.lock();
         let known = handled.entry(kind).or_insert_with(|| (name(), false));

@@ -1,5 +1,9 @@
 //! The state of a bounded cluster, and how it is stored.
 //!
+//! The module `encoding` encodes values to bytes and decodes them again, as a server would. The
+//! module `fact_cache` remembers the answers to a search's questions, such as whether a message can
+//! still affect a node.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`clients`] | client operations and their results |

@@ -241,7 +241,8 @@ impl Network {
             let queues = lanes.iter_mut().flat_map(|lane| &mut lane.queue);
             queues.for_each(|envelope| *envelope = map(envelope));
         }
-        // The order of a bag depends on the kind of its handles, so the bag is filled again.
+        // Interned messages are sorted by their hashes, and other messages by their content. `map`
+        // may convert one kind into the other, so the bag is filled again.
         copy.lose_all();
         self.bag().iter().for_each(|it| copy.send(map(it)));
         copy

@@ -76,8 +76,8 @@ use crate::state::shared::Shared;
 use tribunal_machine::sorted::Set;
 
 /// The limit on the outputs of one step. A step with more is assumed to loop forever. The longest
-/// seeds have 250 operations on five nodes, and a step that repeats them all for each peer has a
-/// tenth of this.
+/// simulations have 250 client operations on five nodes, and a step that repeats them all for each
+/// peer has a tenth of this.
 const OUTPUTS_MAX: usize = 10_000;
 
 /// A state machine and the state that its host keeps for it.
@@ -97,8 +97,9 @@ pub struct Node<M: Machine> {
     has_crashed: bool,
 }
 
-/// The size of a state is the number of bytes that it hashes, and counts against budgets. So the
-/// fields that most systems do not use are hashed only if they are set.
+/// The size of a state is the number of bytes that it hashes, and large states use up a search's
+/// limit on states sooner. So the fields that most systems do not use are hashed only if they are
+/// set.
 impl<M: Machine> Hash for Node<M> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.machine.hash(hasher);
@@ -192,7 +193,8 @@ pub type TimerRequest<M> = (<M as Machine>::Timer, Option<Span>);
 pub struct Reaction<M: Machine> {
     /// The new node.
     pub node: Node<M>,
-    /// Intermediate durable states, oldest first, if several persists completed.
+    /// Intermediate durable states, oldest first, if several persists completed. The system's
+    /// observer sees them too, so that it misses no state of the disk.
     pub passed: Vec<Shared<M::Durable>>,
     /// The outputs that left, in order.
     pub left: Vec<Departure<M>>,
@@ -464,6 +466,8 @@ impl<M: Machine> Node<M> {
 
         // A server may recover from a checkpoint, so the durable state is encoded and decoded.
         let decoded = read_back(M::NAME, Encoded::Disk, &*durable);
+        // `decoded` is `None` if the round trip gave an equal value. Otherwise the round trip has
+        // changed the disk.
         effects.wrote = kept > 0 || damages || decoded.is_some();
         let durable = decoded.map_or(durable, Shared::from);
         effects.passed.append(&mut passed);

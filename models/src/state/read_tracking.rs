@@ -4,9 +4,11 @@
 //! A judgement need not be repeated while the parts that it has read stay the same. Systems do not
 //! declare what they read, so the accessors of a state call [`record_read`].
 //!
-//! - A search repeats no judgement for states with the same core ([`crate::state::delta`]), unless
-//!   it has read [`Parts::BEYOND_CORE`].
-//! - A search takes no shortcut that a judgement could notice ([`crate::reductions::shortcuts`]).
+//! - A search repeats no judgement for states with the same *core* ([`crate::state::delta`]),
+//!   unless it has read [`Parts::BEYOND_CORE`]. The core is a state without its network and its
+//!   budgets.
+//! - A search takes no *shortcut* that a judgement could notice ([`crate::reductions::shortcuts`]).
+//!   A shortcut skips steps or states that differ only in some parts.
 //! - A simulation repeats a judgement after the steps that change one of its parts.
 
 use std::cell::Cell;
@@ -18,10 +20,12 @@ pub(crate) struct Parts(pub(crate) u16);
 
 impl Parts {
     pub(crate) const NONE: Parts = Parts(0);
-    /// The state machine of any node, and whether it is shown.
+    /// The state machine of any node, and whether it is *shown*: properties see a state machine
+    /// only while none of its outputs waits for the disk.
     pub(crate) const MACHINES: Parts = Parts(1);
     pub(crate) const DISKS: Parts = Parts(1 << 1);
     pub(crate) const CLOCKS: Parts = Parts(1 << 2);
+    /// The system's own record of past events.
     pub(crate) const GHOST: Parts = Parts(1 << 3);
     /// The clients' history.
     pub(crate) const CLIENTS: Parts = Parts(1 << 4);
@@ -29,7 +33,8 @@ impl Parts {
     /// The stopped nodes, and whether there was a fault. Both seldom change, so every judgement is
     /// assumed to read them.
     pub(crate) const FAULTS: Parts = Parts(1 << 6);
-    /// The parts beyond the core that change under a bound of "any number".
+    /// The messages in flight, and the remaining budgets for duplicates and crashes. A search does
+    /// not keep these exactly if a bound is "any number".
     pub(crate) const COUNTS: Parts = Parts(1 << 7);
     pub(crate) const BUDGETS: Parts = Parts(1 << 8);
     /// The flag that there was a fault. Unlike `FAULTS`, it is recorded only if a judgement really

@@ -1,5 +1,8 @@
-//! The actions that lead from one state of a model to the next, such as a delivery or a crash, with
-//! their effects.
+//! The actions that lead from one state of a simulated cluster to the next, such as a delivery or a
+//! crash, with their effects.
+//!
+//! A *persist* is a node's request to write records to its disk. A network is either a *bag* of
+//! unordered messages, or ordered *sessions* between nodes, like TCP connections.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,6 +22,7 @@ use crate::state::shared::Shared;
 #[derive(Clone)]
 pub struct Action {
     pub(crate) step: ModelStep,
+    /// The new state and the outputs of the node that handles the step, if a node does.
     pub(crate) reaction: Option<Shared<AnyReaction>>,
     pub(crate) answer_lost: bool,
     /// A description for the explorer, if it shows this action.
@@ -41,6 +45,7 @@ pub(crate) enum ModelStep {
     Persist { node: NodeId, count: u8 },
     Crash {
         node: NodeId,
+        /// The number of pending persists that survive the crash, oldest first.
         kept: u8,
         disk: DiskFate,
     },
@@ -51,9 +56,11 @@ pub(crate) enum ModelStep {
     },
     Administer {
         node: NodeId,
+        /// The index of the operation in the system's list of administrative operations.
         place: u8,
         limit: Limit,
     },
+    /// The node learns that its session with `peer` is up, or else that it is over.
     Tell {
         node: NodeId,
         peer: NodeId,
@@ -68,7 +75,8 @@ pub(crate) enum ModelStep {
     Halt { node: NodeId },
     /// The cluster can make no further progress, although it should.
     Stuck,
-    /// An undecided node takes a case of its free choice.
+    /// A node takes a case of its *free choice*: a decision in the middle of a step, such as a
+    /// vote, whose every case the search tries.
     Choose { node: NodeId, case: u8 },
 }
 
@@ -85,6 +93,7 @@ pub(crate) enum DiskFate {
 /// An action in terms that also identify it in other states: it names a message, not a slot.
 #[derive(Clone, PartialEq)]
 pub(crate) enum ReplayStep {
+    /// A delivery, and whether another copy stays in flight.
     Deliver(Shared<AnyEnvelope>, bool),
     Lose(Shared<AnyEnvelope>),
     Step(ModelStep),
@@ -271,6 +280,7 @@ pub(crate) struct NodeOutcome<'a> {
     pub(crate) id: NodeId,
     pub(crate) node: &'a Shared<AnyNode>,
     pub(crate) wrote: bool,
+    /// The outputs that left the node, after any intermediate states of its disk.
     pub(crate) left: &'a [AnyOutput],
 }
 
@@ -311,7 +321,8 @@ impl Action {
         })
     }
 
-    /// Intermediate durable states, then the outputs, in order.
+    /// The states that the disk passed through if several persists completed, then the outputs, in
+    /// order.
     pub(crate) fn outputs(&self) -> &[AnyOutput] {
         self.outcome().map_or(&[], |outcome| outcome.left)
     }
@@ -328,8 +339,8 @@ impl Action {
         )
     }
 
-    /// Returns whether the node's reaction breaks a rule about steps. The caller must check that
-    /// the rule applies in this state.
+    /// Returns whether the node's reaction breaks a *rule*, which is a property of a single step
+    /// rather than of a state. The caller must check that the rule applies in this state.
     #[inline]
     pub(crate) fn breaks_rule(&self) -> bool {
         matches!(

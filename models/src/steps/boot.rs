@@ -13,7 +13,7 @@ use crate::steps::model::Settings;
 
 impl AnyCluster {
     /// Starts every node, with all sessions up. The search explores the setup of sessions only
-    /// after breaks and crashes.
+    /// after breaks and crashes. `salt` varies the hashes of states.
     pub(crate) fn boot(
         system: &dyn DynSystem,
         settings: &Settings,
@@ -37,6 +37,8 @@ impl AnyCluster {
         };
 
         for id in (1..=settings.bounds.nodes).map(NodeId) {
+            // `raw` holds the node and its outputs. A step that changes nothing returns no node,
+            // but a start always returns one.
             let raw = system.start(id, settings);
             nodes.push(raw.node.expect("a node that starts is new"));
             add_outputs(raw.outputs, &sessions);
@@ -44,7 +46,8 @@ impl AnyCluster {
         let index = |id: NodeId| usize::from(id.0) - 1;
         // Report each session to its node as up.
         for (id, peer) in network.pairs().filter(|_| has_sessions) {
-            // An undecided node takes no other input.
+            // A node may wait in the middle of its start for the search to choose a case, such as a
+            // vote. Until then, the node takes no other input.
             if nodes[index(id)].choice.cases > 0 {
                 network.put_off_report(id, peer);
                 continue;
@@ -74,7 +77,9 @@ impl AnyCluster {
             halted: 0,
             broken: broken.map(|(_, broken)| broken.into()),
             salt,
+            // No property was checked yet, so every part counts as changed.
             touched: ALL_TOUCHED,
+            // There are no interned values to keep alive yet.
             tables: None,
         };
 

@@ -1,5 +1,10 @@
 //! Lists the actions that a state enables, for the search. Each `offer_*` function adds the actions
-//! of one kind, as far as the budgets and the shortcuts allow.
+//! of one kind, as far as the budgets and the shortcuts allow. A *budget* is what remains of a
+//! bound, such as the number of crashes. A *shortcut* skips steps that no property would notice.
+//!
+//! The network is a *bag* if its messages are unordered. It is a *set* if they may also be
+//! duplicated without limit. `synchrony` is the system's assumption that messages arrive within
+//! some time, if it has one.
 //!
 //! The same pass notes the state's *prospects*: the ways in which it could still make progress.
 //! They decide whether the cluster is stuck.
@@ -64,7 +69,8 @@ impl<'a> ActionSink<'a> {
 
 impl AnyModel {
     pub(crate) fn list_enabled(&self, state: &AnyCluster, actions: &mut Vec<Action>) {
-        // A choice is part of the step that reached it, so no bound can stop it.
+        // A node may have reached a choice in the middle of a step, such as a vote. Each possible
+        // case is then an action. The choice is part of that step, so no bound can stop it.
         if let Some(node) = self.undecided_node(state) {
             let cases = 0..state.node(node).choice.cases;
             actions.extend(cases.map(|case| self.action(state, ModelStep::Choose { node, case })));
@@ -79,8 +85,9 @@ impl AnyModel {
     }
 
     /// Lists the enabled actions like `list_enabled`, but reuses the [`LocalActions`] of a state
-    /// with the same core and budgets, which `known` looks up. Requires
-    /// [`AnyModel::can_cache_actions`]. New lists are appended to `store`.
+    /// with the same core and budgets, which `known` looks up. The *core* is a state without its
+    /// network and its budgets. Requires [`AnyModel::can_cache_actions`]. New lists are appended to
+    /// `store`.
     pub(crate) fn enabled_cached<'a>(
         &self,
         state: &AnyCluster,
@@ -116,6 +123,8 @@ impl AnyModel {
     pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
         let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
         let has_free_messages = state.network.is_bag() && self.synchrony.is_none() && !is_bounded;
+        // While the nodes are alike, only the timeouts of n1 are offered. That requires an empty
+        // network, so it does not follow from the core.
         has_free_messages
             && self.uses(Shortcut::Losses)
             && !self.are_nodes_alike(state)
@@ -137,6 +146,8 @@ impl AnyModel {
     }
 
     fn offer_stuck(&self, state: &AnyCluster, offers: ActionSink<'_>) {
+        // Record that the cluster had work left in some state. Otherwise the check for stuck states
+        // has tested nothing.
         if !self.stats.has_owed_step() && !self.system.may_end(state) {
             self.stats.mark_owed_step();
         }
@@ -148,6 +159,7 @@ impl AnyModel {
     /// Returns whether a state counts as stuck, given that its nodes take no step by themselves.
     fn is_stuck(&self, state: &AnyCluster, prospects: Prospects) -> bool {
         let is_awaited = state.is_awaited();
+        // True if a client waits, or if all nodes refuse one of the operations.
         let lives_on_requests = is_awaited || prospects.has_refused_operation;
         // An accepted request is progress, unless a client waits or an operation is refused
         // everywhere.
@@ -157,6 +169,7 @@ impl AnyModel {
 
         // If no client has planned an operation, the cluster may stay in its first state.
         let is_idle = || self.plan.is_empty() && *state == self.start;
+        // The search must take no shortcut that hides a part of the state that `may_end` reads.
         let (may_end, read) = track_reads(|| self.system.may_end(state));
         self.note_read(read);
         if may_end || is_idle() {
@@ -173,6 +186,8 @@ impl AnyModel {
         // Any message may be lost, so no client may depend on its arrival.
         let has_clients = is_awaited || state.ops().iter().any(|it| it.stage == Stage::Planned);
         let lives_on_messages = prospects.by_message && !has_clients;
+        // A set keeps delivered messages, so it cannot show whether a message is really left. The
+        // search then needs numbers as bounds, instead of `any`.
         if lives_on_messages && self.is_set {
             self.stats
                 .mark_needs_numbers(NeedsNumbers::OnlyMessagesRemain);
@@ -189,7 +204,8 @@ impl AnyModel {
         for (slot, envelope) in state.network.deliverable() {
             let to = envelope.to;
             let deliver = |copy| self.action(state, ModelStep::Deliver { slot, to, copy });
-            // A repeated request stays in flight, and each of its deliveries counts as a duplicate.
+            // A repeated request is a node's message to itself that stands for a client's duplicate
+            // request. It stays in flight, and each of its deliveries counts as a duplicate.
             if envelope.is_repeated_request {
                 let copy = deliver(true);
                 if !copy.is_no_op() && self.may_spend(state, Limit::Duplicates) {
@@ -224,6 +240,7 @@ impl AnyModel {
         }
     }
 
+    /// Offers the completion of the node's pending writes to its disk, oldest first.
     fn offer_persists(&self, state: &AnyCluster, node: NodeId, offers: &mut ActionSink<'_>) {
         for count in 1..=state.node(node).outstanding {
             let action = self.action(state, ModelStep::Persist { node, count });
@@ -324,8 +341,8 @@ impl AnyModel {
         (planned.is_first_of_client || earlier.all(is_done)) && planned.follows.is_none_or(invoked)
     }
 
-    /// Returns whether the client may retry a refused operation, even if it may not retry an open
-    /// operation.
+    /// Returns whether the client may start a new attempt after a definite refusal, even if it may
+    /// not retry an open operation. Only simulations and the explorer do that.
     pub(crate) fn may_renew(&self, state: &AnyCluster, index: usize) -> bool {
         let progress = &state.ops()[index];
         progress.stage == Stage::Failed
@@ -382,6 +399,8 @@ impl AnyModel {
             if !self.may_tick(state, node) {
                 continue;
             }
+            // A tick is progress if some timer may then expire. Without a timer, a tick cannot help
+            // a client that waits.
             offers.prospects.by_itself |= is_noticed || !state.is_awaited();
             if self.may_spend(state, Limit::Ticks) {
                 let tick = self.action(state, ModelStep::Tick { node });
@@ -440,6 +459,7 @@ impl AnyModel {
         }
         // With sessions, even a crash that leaves the node unchanged breaks its sessions.
         let may_skip = self.uses(Shortcut::IdleCrashes) && state.network.is_bag();
+        // With `false`, the crashes leave the disks undamaged.
         for action in self.crashes(state, false) {
             if !(may_skip && action.is_no_op()) && self.may_spend(state, Limit::Crashes) {
                 self.offer(state, action, offers);
@@ -531,6 +551,7 @@ impl AnyModel {
             action.step,
             ModelStep::Tell { .. } | ModelStep::Crash { .. }
         ) {
+            // The last argument matters only for the loss of a message.
             action.step.apply_to(network.to_mut(), self.links, false);
         }
         // Repeated requests stay with their clients, so they take no room in the network.

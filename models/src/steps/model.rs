@@ -1,4 +1,8 @@
-//! The bounded cluster of any system as a `stateright::Model`.
+//! The bounded cluster of any system as a `stateright::Model`. Here, a *model* is thus a graph of
+//! states and actions, not the specification of a workload.
+//!
+//! The *ghost* is the system's own record of past events, which its properties read. A *recovery
+//! path* leads from a state to a good one without further faults.
 //!
 //! [`AnyModel`] is compiled once and calls the system through [`DynSystem`]. [`Model`] is a typed
 //! wrapper.
@@ -58,7 +62,7 @@ use crate::steps::action::Action;
 pub struct Settings {
     /// The bounds.
     pub bounds: Bounds,
-    /// When persists complete.
+    /// When a node's writes to its disk complete.
     pub granularity: Granularity,
     /// The reductions.
     pub reductions: Reductions,
@@ -71,7 +75,8 @@ pub(crate) struct AnyModel {
     pub(crate) settings: Settings,
     pub(crate) clock: ClockUse,
     pub(crate) links: Links,
-    /// [`tribunal_machine::Machine::MAY_CHOOSE`].
+    /// True if the state machine may reach a choice whose every case the search tries
+    /// ([`tribunal_machine::Machine::MAY_CHOOSE`]).
     pub(crate) may_choose: bool,
     pub(crate) plan: Arc<[AnyClientOp]>,
     pub(crate) administration: Arc<[AnyAdminOp]>,
@@ -79,8 +84,10 @@ pub(crate) struct AnyModel {
     pub(crate) properties: Vec<AnyProperty>,
     pub(crate) goals: Vec<AnyGoal>,
     pub(crate) start: AnyCluster,
-    /// The state of n1 after its first boot. Unlike `start`, it stays the same after a prefix.
+    /// The state of n1 after its first boot. Nodes count as interchangeable only while all have
+    /// this state. Unlike `start`, it stays the same after a prefix.
     pub(crate) booted_node: Shared<AnyNode>,
+    /// The single property to check, or `None` for all.
     pub(crate) only: OnlyProperty,
     /// True if actions carry a description, for the explorer.
     pub(crate) labels: bool,
@@ -91,12 +98,14 @@ pub(crate) struct AnyModel {
     thread_caches: Arc<ThreadLocal<RefCell<ThreadCache>>>,
     /// The recovery search of each property that needs one. Empty if no such property is checked.
     pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
-    /// True if it counts as a violation when a message that was declared dead stays in the network
-    /// and has an effect.
+    /// True if it counts as a violation when a dead message stays in the network and has an effect.
+    /// A message is *dead* if the system declares that it can no longer affect its receiver.
     pub(crate) judges_dead: bool,
-    /// The parts of a state that properties are known to read. No shortcut may hide them.
+    /// The parts of a state that properties are known to read. No *shortcut*, which skips steps or
+    /// states, may hide them.
     pub(crate) read: Parts,
-    /// [`ModelSystem::VOUCHES_FOR_REDUCTIONS`].
+    /// True if the system promises that the reductions hide none of its bugs
+    /// ([`ModelSystem::VOUCHES_FOR_REDUCTIONS`]).
     pub(crate) is_vouched_for: bool,
     /// The arrangement of the messages that wait in a node. It is tied to the cache, which stores
     /// nodes in this form.
@@ -106,7 +115,9 @@ pub(crate) struct AnyModel {
     pub(crate) is_set: bool,
     pub(crate) symmetry: Option<Arc<Symmetry>>,
     pub(crate) probe: Option<Arc<SymmetryProbe>>,
+    /// Verifies that the messages that the search drops as dead would have had no effect.
     pub(crate) audit: Option<Arc<DeadAudit>>,
+    /// Records which features of a generated system occur together.
     pub(crate) meetings: Option<Arc<Meetings>>,
 }
 
@@ -142,8 +153,9 @@ impl AnyModel {
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
             judges_dead: true,
-            // Reliable links must deliver each message, so an undelivered message cannot represent
-            // a lost one.
+            // One shortcut lets an undelivered message represent a lost one. That is wrong for
+            // reliable links, which must deliver each message. Counting the messages as read turns
+            // the shortcut off.
             read: Parts::MESSAGES.only_if(links.are_reliable()),
             is_vouched_for: spec.vouches_for_reductions,
             held: HeldMessages::AsSent,
@@ -222,7 +234,8 @@ impl AnyModel {
         self.stats.is_stopped()
     }
 
-    /// The node that must make its free choice before anything else can happen.
+    /// The node that must make its *free choice* before anything else can happen. That is a
+    /// decision in the middle of a step, such as a vote, whose every case the search tries.
     #[inline]
     pub(crate) fn undecided_node(&self, state: &AnyCluster) -> Option<NodeId> {
         self.may_choose.then(|| state.undecided_node()).flatten()
@@ -230,6 +243,8 @@ impl AnyModel {
 
     /// Returns whether the network is lossy and holds a message that can be lost.
     pub(crate) fn has_losable_messages(&self, state: &AnyCluster) -> bool {
+        // A repeated request stands for a client that may send its request again, so the network
+        // cannot lose it.
         self.links == Links::Lossy && state.network.messages().any(|it| !it.is_repeated_request)
     }
 
@@ -282,6 +297,7 @@ impl AnyModel {
         copy.network = state.network.map_handles(intern);
         copy.history = self.intern(|it| &it.histories, (*state.history).clone());
         copy.ghost = self.intern(|it| &it.ghosts, (*state.ghost).clone());
+        // The state points into the cache's interned values, so it keeps the cache alive.
         let kept = self.cache.clone().filter(|it| it.is_kept_by_states);
         copy.tables = kept.map(|cache| cache as Arc<dyn Send + Sync>);
         copy
@@ -309,6 +325,8 @@ impl stateright::Model for AnyModel {
         }
         match self.thread_cache() {
             Some(mut cache) => {
+                // The core is the state without its network and its budgets. Actions and their
+                // effects, the deltas, are cached by core.
                 let core = StateHash::core(state);
                 self.cached_actions(&mut cache, state, core, actions);
                 self.prefetch_deltas(&cache, core, actions);

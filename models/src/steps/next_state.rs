@@ -1,5 +1,9 @@
 //! Computes the successor of a state as two differences: one for the *core* of the state (see
-//! `state::delta`), and one for its network.
+//! `state::delta`), and one for its network. The core is everything except the network and the
+//! budgets.
+//!
+//! A message is *dead* if the system declares that it can no longer affect its receiver. The
+//! reduction `dead` drops such messages, and the *audit* verifies those drops.
 
 use crate::checking::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
 use crate::checking::panics::catch_panic;
@@ -40,9 +44,12 @@ impl AnyModel {
         {
             audit.note_reaction((id, state.node(id)), reaction);
         }
+        // `meetings` records which features of a generated system occur together.
         if let Some(meetings) = &self.meetings {
             meetings.note_step(state, action);
         }
+        // A crashed node restarts, and a halted node never does. A break ends the connection
+        // between two nodes.
         match action.step {
             ModelStep::Crash { .. } | ModelStep::Break { .. } => effect.had_faults = true,
             ModelStep::Halt { node } => {
@@ -64,6 +71,7 @@ impl AnyModel {
         if let Some(outcome) = action.outcome() {
             effect.sent = self.live_messages(state, effect.halted, &outcome);
         }
+        // With unlimited duplicates, the network is a set, which holds one copy of each message.
         if self.is_set {
             effect.merge_sent(action);
         }
@@ -73,7 +81,8 @@ impl AnyModel {
         self.observe(state, effect, action);
     }
 
-    /// Reports the first rule that a step from this state breaks, among those that apply there.
+    /// Reports the first rule that a step from this state breaks, among those that apply there. A
+    /// *rule* is a property of a single step rather than of a state.
     fn check_rules(&self, state: &AnyCluster, effect: &mut CoreDelta, outputs: &[AnyOutput]) {
         for violation in outputs.iter().filter_map(AnyOutput::broken_rule) {
             let (applies, read) = track_reads(|| self.system.applies(violation.property, state));
@@ -82,6 +91,7 @@ impl AnyModel {
                 self.break_property(effect, violation.clone());
             } else {
                 // The rule may apply to the same step if the node is still waiting for its disk.
+                // Noting this read keeps the search from skipping such states.
                 self.note_read(Parts::MACHINES);
             }
         }
@@ -93,6 +103,7 @@ impl AnyModel {
             return;
         };
         let message = state.network.at(slot);
+        // With the reduction, dead messages are dropped before they can arrive.
         let is_checked = self.judges_dead && !self.settings.reductions.dead && !action.is_no_op();
         if is_checked && self.system.is_dead(message, state.node(to)) {
             self.break_property(effect, self.dead_message_violation(message));
@@ -121,6 +132,7 @@ impl AnyModel {
             };
             !self.settings.reductions.dead || !self.is_dead(envelope, node)
         };
+        // `left` holds the outputs that left the node.
         let all = || outcome.left.iter().filter_map(AnyOutput::envelope);
         let are_all_alive = all().all(|envelope| lives(&envelope));
         (!are_all_alive).then(|| all().filter(lives).cloned().collect())
@@ -139,6 +151,7 @@ impl AnyModel {
             (NetworkDelta::Replaced(network), step) => {
                 step.apply_to(network, self.links, step.loses_rest(state))
             }
+            // The message is duplicated, so it stays in flight.
             (_, ModelStep::Deliver { copy: true, .. }) => {}
             (
                 NetworkDelta::Removed(gone),
@@ -158,6 +171,7 @@ impl AnyModel {
                 envelope.to == outcome.id && self.is_dead(envelope, outcome.node)
             });
         }
+        // Remove the messages that the step sends again, so that the set keeps one copy of each.
         if self.is_set {
             traffic.make_room(&state.network, action, effect);
         }
@@ -183,8 +197,9 @@ impl AnyModel {
             return ask();
         };
 
-        // Searches for a recovery path or a twin share this cache. Their results have other keys,
-        // so that they do not hide a drop from the audit or from the symmetry check.
+        // Other searches share this cache: those for a fault-free path to a good state, and those
+        // for the same state with renamed nodes. Their results have other keys, so that they do not
+        // hide a drop from the audit or from the symmetry check.
         let subject = (
             receiver.number(),
             self.audit.is_some(),

@@ -11,6 +11,8 @@ use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
 impl AnyModel {
+    /// Adds the new ghost, the new history and any violation to `effect`, which collects the
+    /// changes that the action makes.
     pub(crate) fn observe(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
         let of_ghost = self.next_ghost(state, action).and_then(|next| {
             effect.ghost = Some(next.now).filter(|now| *now != state.ghost);
@@ -27,6 +29,8 @@ impl AnyModel {
     }
 
     fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyValue>> {
+        // The outcome is the content of the reaction: the node's new state and its outputs. The
+        // reaction itself only serves as a key of the cache.
         let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
         let compute = || {
             let is_crash = matches!(action.step, ModelStep::Crash { .. });
@@ -46,6 +50,8 @@ impl AnyModel {
 
         // Most reactions leave the ghost unchanged. A much smaller table records that fact.
         let (ghost, reaction) = (state.ghost.number(), reaction.number());
+        // `only` names a single property to check. Such a search ignores other violations, so it
+        // needs its own entries in the cache.
         let alone = self.only.is_some();
         let key = (ghost, reaction, alone);
         let is_idle = cache.idle_ghosts.get((ghost, alone), reaction, || {
@@ -108,6 +114,7 @@ pub(crate) fn client_events<'a>(
         request,
         outputs,
         answer_lost,
+        // Only simulations put off the check of a long history.
         defers_long_history: false,
     })
 }

@@ -1,4 +1,5 @@
-//! Computes a node's reaction to a step, and caches it if the model has a cache.
+//! Computes a node's *reaction* to a step: its new state and its outputs. The reaction is cached if
+//! the simulated cluster (`AnyModel`) has a cache.
 
 use tribunal_machine::NodeId;
 
@@ -38,13 +39,16 @@ impl AnyModel {
         (id, node): (NodeId, &Shared<AnyNode>),
         input: AnyInput<'_>,
     ) -> Shared<AnyReaction> {
+        // The changes of timers are dropped. Only simulations that keep time need them.
         let compute = || self.react_uncached(id, node, input).0;
         let Some(cache) = &self.cache else {
             return compute().into();
         };
         cache.reaction(ReactionKey::of(id, node, input), || {
+            // Count the handler's time against the search's limit on states.
             self.stats.add_surcharge(REACTION_STATES);
             let reaction = compute();
+            // The report lists the kinds of messages, and whether a node ever reacted to each.
             if let AnyInput::Message(message) = input {
                 let reacts = !matches!(reaction, AnyReaction::NoOp);
                 cache.record_kind(message.kind, reacts, || {
@@ -68,13 +72,14 @@ impl AnyModel {
             Ok(raw) => raw,
             Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
-        // Arrange the waiting messages in their canonical form. That may undo the only change to
-        // the node.
+        // `held` counts the outputs that wait for the node's disk. If there are several, arrange
+        // them in their canonical order. That may undo the only change to the node.
         if self.held != HeldMessages::AsSent
             && let Some(new) = raw.node.as_ref().filter(|it| it.held > 1)
         {
             raw.node = Some(self.system.arrange_held(new, self.held)).filter(|it| *it != **node);
         }
+        // End a search with unlimited bounds if pending writes pile up.
         if let Some(new) = &raw.node {
             self.require_few_writes(new);
         }
@@ -87,6 +92,7 @@ impl AnyModel {
             }
             (output, _) => output,
         };
+        // The outputs that left the node.
         let left: Box<[_]> = raw.outputs.into_iter().map(intern).collect();
         let new = raw.node.map(|new| self.intern(|it| &it.nodes, new));
         let reaction = AnyReaction::Effect {

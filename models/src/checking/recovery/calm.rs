@@ -1,5 +1,6 @@
-//! Looks for a recovery among the *calm* paths, on which the cluster comes to rest before each
-//! timeout or request.
+//! Looks for a *recovery*: a path without faults to a state that a liveness property demands, such
+//! as one with a leader. This search tries only the *calm* paths, on which all messages arrive and
+//! all writes complete before each timeout or request.
 //!
 //! Messages arrive and persists complete in one fixed order, so only the *triggers* (timeouts and
 //! requests) branch. Paths with fewer triggers come first. Nearly every state recovers on such a
@@ -23,8 +24,8 @@ const STATES_MAX: usize = 30_000;
 /// The number of states within which nearly all searches end.
 const USUAL_STATES_MAX: usize = 300;
 
-/// The limit on the states of the search without clients. It is small, since a system may need its
-/// clients.
+/// The limit on the states of the separate search without clients, which is run *aside* from the
+/// main one. The limit is small, since a system may need its clients.
 const STATES_ASIDE_MAX: usize = STATES_MAX / 10;
 
 /// The number of steps after which a cluster is treated as at rest, because its messages may
@@ -105,7 +106,8 @@ impl<'a> CalmSearch<'a> {
                 }
             }
 
-            // A lease may need a long wait, and a deadline a short one.
+            // A lease may need a long wait, and a deadline a short one. Clocks tick in turn, so the
+            // short wait is one tick for each node.
             let granted = model.settings.bounds.get(Limit::Ticks);
             for ticks in [granted, granted.min(state.size() as u8)] {
                 if ticks > 0 && self.come_to_rest(self.after_ticks(&state, ticks), Some(place)) {
@@ -120,7 +122,9 @@ impl<'a> CalmSearch<'a> {
     fn come_to_rest(&mut self, mut state: AnyCluster, mut before: Option<usize>) -> bool {
         let RecoveryCheck { model, known, .. } = self.check;
         for steps in 1.. {
-            // With full budgets, a state on this path equals the start of another one.
+            // Refill the budgets, because a recovery may take any number of granted events. The
+            // state then has the same hash as the start of a query from it, so the two share their
+            // results.
             state.reset_budget(&model.settings.bounds);
             let hash = state_hash(&state);
             if state.broken.is_some() || !self.seen.insert(hash) {

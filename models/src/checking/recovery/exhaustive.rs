@@ -1,5 +1,8 @@
-//! Tries every recovery path within a budget, depth first. The recovery check uses this search to
-//! refute a property, or when no calm path was found.
+//! Tries every *recovery path* within a budget, depth first. Such a path has no faults, and leads
+//! to the *target*: a state that a liveness property demands, such as one with a leader.
+//!
+//! The recovery check uses this search to refute a property, or when the cheaper search in
+//! `calm.rs` has found no path.
 
 use rustc_hash::FxHashMap;
 
@@ -102,6 +105,8 @@ impl<'a> RecoverySearch<'a> {
         self.hashes.push(hash);
         let known = self.check.known.get(hash);
         let system = &self.check.model.system;
+        // `is_beyond` tests the system's own bound, such as on election rounds, counted from the
+        // start of this search.
         let status = if known == Some(true) || self.check.is_target(&state) {
             PathStatus::Reaches
         } else if known.is_none() && system.is_beyond(&self.start, &state) {
@@ -125,7 +130,8 @@ impl<'a> RecoverySearch<'a> {
         self.propagate(PathStatus::Reaches);
         self.propagate(PathStatus::Open);
         for (hash, status) in self.hashes.iter().zip(&self.statuses) {
-            // `Open` only holds for this start.
+            // `Open` is not stored. The system's bound counts from this search's start, so a search
+            // from another start may get further.
             if *status != PathStatus::Open {
                 let is_reached = *status == PathStatus::Reaches;
                 self.check.known.insert(*hash, is_reached);

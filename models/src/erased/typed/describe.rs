@@ -1,5 +1,5 @@
 //! Describes a system's nodes, messages and operations for reports, and erases the types of its
-//! prefixes.
+//! prefixes, the fixed steps before a search.
 
 use tribunal_machine::{Machine, NodeId};
 
@@ -19,6 +19,7 @@ impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
         try_format(|| self.format_node(id, node))
     }
 
+    /// Returns the picture of a node that `tribunal explore` draws.
     fn card(&self, id: NodeId, node: &AnyNode) -> NodeCard {
         let node = node.typed();
         let card = catch_panic(|| self.system.card(id, node.machine(), node.durable()));
@@ -44,6 +45,7 @@ impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
         try_format(|| timer.map(|timer| format!("{timer:?}")).unwrap_or_default())
     }
 
+    /// Describes one option of the free choice, such as a vote, for which the node waits.
     fn describe_case(&self, node: &AnyNode, case: u8) -> String {
         let choice = node.typed::<S::Machine>().open_choice();
         let text = choice.and_then(|choice| choice.cases.get(usize::from(case)));
@@ -64,6 +66,7 @@ impl<S: ModelSystem> DynFormatter for TypedSystem<S> {
 
     fn prefix(&self, name: &str) -> Option<AnyPrefix> {
         let prefix = S::prefixes().into_iter().find(|it| it.name == name)?;
+        // `cues` are the prefix's steps.
         let steps = prefix.cues.into_iter().map(|step| AnyPrefixStep {
             text: describe_step(&step),
             kind: self.erase_step(step),
@@ -93,6 +96,8 @@ impl<S: ModelSystem> TypedSystem<S> {
             let fits = erase_filter::<S::Machine>(fits);
             Box::new(move |envelope| (envelope.from, envelope.to) == (from, to) && fits(envelope))
         };
+        // To *settle* nodes is to deliver their messages and complete their writes until nothing is
+        // left. This timer may expire then too.
         let settling = S::settling_timer().as_ref().map(TimerName::of);
         match step {
             PrefixStep::Expire(node, timer) => StepPattern::Expire(node, TimerName::of(&timer)),
@@ -101,10 +106,13 @@ impl<S: ModelSystem> TypedSystem<S> {
             PrefixStep::LoseAll => StepPattern::Lose(Box::new(|_| true)),
             PrefixStep::Persist(node) => StepPattern::Persist(node),
             PrefixStep::Crash(node, kept) => {
+                // `kept` unfinished writes survive, and the disk is not damaged. If the number is
+                // too large, `Exact(None)` matches no step.
                 let kept = u8::try_from(kept).ok();
                 StepPattern::Exact(kept.map(|kept| ModelStep::crash(node, kept, false)))
             }
             PrefixStep::Break(a, b) => StepPattern::Exact(Some(ModelStep::break_between(a, b))),
+            // The node learns whether its session with the peer is up.
             PrefixStep::Tell(node, peer) => StepPattern::Tell(node, peer),
             PrefixStep::Request(operation, node) => StepPattern::Request(operation, node),
             PrefixStep::Administer(node, request) => {
@@ -117,6 +125,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 }))
             }
             PrefixStep::Tick(node) => StepPattern::Exact(Some(ModelStep::Tick { node })),
+            // The filter selects the messages that stay in flight: none here.
             PrefixStep::Settle(nodes) => StepPattern::Settle(nodes, Box::new(|_| false), settling),
             PrefixStep::SettleBefore(nodes, stays) => {
                 StepPattern::Settle(nodes, erase_filter::<S::Machine>(stays), settling)

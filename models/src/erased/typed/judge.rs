@@ -1,4 +1,8 @@
 //! Evaluates a system's properties, goals and conditions on type-erased states.
+//!
+//! A property may have a *condition*, and then applies only in states that meet it. A *recovery*
+//! property demands a path without faults from some states to a target. A property of the *final
+//! state* must hold once faults and requests have stopped; its function is in `end_checks`.
 
 use tribunal_machine::{Machine, NodeId};
 
@@ -19,6 +23,8 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             name: property.name,
             about: property.about,
             check: check_kind(&property.check, self.end_checks[index].is_some()),
+            // An optional property is checked only if the user names it. A violation of a lasting
+            // one persists for many steps.
             is_optional: index >= self.required_count,
             is_lasting: S::is_lasting(property.name),
         });
@@ -55,6 +61,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         }
     }
 
+    /// Returns the properties of single steps (`Check::Observed`) that have a condition.
     fn conditional_rules(&self) -> Vec<&'static str> {
         let properties = self.properties.iter().zip(&self.conditions);
         let rules = properties.filter(|(property, condition)| {
@@ -72,10 +79,12 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         self.system.shows(feature, Cluster::from_ref(state))
     }
 
+    /// Returns whether the recovery property at `index` demands a path from this state.
     fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
             _ if Self::is_undecided(state) => false,
-            // A property of the final state must be reachable from every state.
+            // Faults and requests could stop in any state. So a final state that satisfies the
+            // property must be reachable from all of them.
             _ if self.end_checks[index].is_some() => true,
             Check::Recoverable(recovery) => {
                 self.is_condition_met(index, state)
@@ -85,6 +94,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         }
     }
 
+    /// Returns whether this state is a target of the recovery property at `index`.
     fn is_to(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
             _ if Self::is_undecided(state) => false,
@@ -98,6 +108,8 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         Self::is_undecided(state) || self.system.may_end(Cluster::from_ref(state))
     }
 
+    /// Returns whether the state is beyond the system's own bound, such as on election rounds since
+    /// `start`.
     fn is_beyond(&self, start: &AnyCluster, state: &AnyCluster) -> bool {
         let (start, cluster) = (Cluster::from_ref(start), Cluster::from_ref(state));
         !Self::is_undecided(state) && self.system.is_beyond(start, cluster)
@@ -168,6 +180,8 @@ fn check_kind<S: ModelSystem>(check: &Check<S>, is_of_end: bool) -> CheckKind {
         Check::Pair(_) => CheckKind::Pair,
         Check::Recoverable(recovery) => CheckKind::Recoverable(RecoveryRules {
             goal: recovery.goal,
+            // The bounds of a recovery path, whether stopped nodes restart first, and whether a
+            // path must exist or must not.
             grant: recovery.grant,
             repairs: recovery.repairs,
             exists: recovery.exists,

@@ -1,5 +1,8 @@
-//! Passes the events of a step to a system's ghost and to its clients' history, and checks that
-//! history.
+//! Passes the events of a step to a system's *ghost*, its record of past events, and to its
+//! clients' history. Also checks that history.
+//!
+//! A node is *shown* if none of its outputs waits for its disk. Only then may observers see its
+//! state machine. `left` is always the list of outputs that have left a node.
 
 use std::sync::atomic::Ordering;
 
@@ -51,6 +54,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         let nodes = || (1..).map(NodeId).zip(nodes.iter().map(|node| node.typed()));
         for (id, node) in nodes() {
             let durable = node.durable();
+            // The index 0 stands for a node's own events, which come before its outputs.
             observer.observe(0, NodeEvent::Persisted { node: id, durable });
         }
         observer.observe_outputs(left);
@@ -80,7 +84,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         let mut observer = GhostObserver::new(&self.system, Draft::new(ghost), only);
         observer.observe_step(&step);
 
-        // A write may have left the ghost unchanged.
+        // The observer may have written to its copy of the ghost without changing it.
         let other = observer.draft.written().filter(|written| written != ghost);
         (other.map(AnyValue::new), observer.first)
     }
@@ -94,6 +98,8 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         history.change::<S, _>(|history| self.record_events(history, events, only))
     }
 
+    /// Returns `has_result` and `refused`, from which the report tells whether the properties of
+    /// histories were tested. A checkpoint saves and restores them.
     fn answer_flags(&self) -> [bool; 2] {
         [&self.has_result, &self.refused].map(|flag| flag.load(Ordering::Relaxed))
     }
@@ -121,10 +127,12 @@ impl<S: ModelSystem> TypedSystem<S> {
         only: OnlyProperty,
     ) -> FirstViolation {
         let mut first = None;
-        // Only a simulation can report a history as not checked, so only it may limit the effort.
+        // Only a simulation sets this flag. A search cannot report a history as not checked, so it
+        // may not limit the effort.
         if events.defers_long_history {
             history.limit_effort();
         }
+        // The node has crashed, and forgotten the requests that it had received.
         if events.forgot {
             history.forget_requests(events.node);
         }
@@ -158,6 +166,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 history.note_answerer(operation, events.node);
             }
             // An unknown outcome also tests Fail Means Never: it must not be reported as a failure.
+            // The flag `refused` tells the report that this property was tested.
             let stage = &history.operations()[operation].stage;
             if matches!(stage, Stage::Failed | Stage::Open { doubtful: true, .. }) {
                 self.refused.store(true, Ordering::Relaxed);
@@ -171,8 +180,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         first
     }
 
-    /// Records whether a result could be wrong. A result that fits every state of the object cannot
-    /// be wrong.
+    /// Sets `has_result` if this result could be wrong, and so tests linearizability. A result that
+    /// fits every state of the object, such as that of a write, cannot be wrong.
     fn record_result(&self, operation: usize, returned: &ReturnOf<S>) {
         let Some(call) = S::Object::call(&self.system, &self.plan[operation].operation) else {
             return;
@@ -316,6 +325,7 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     /// Passes on the events of a step: persists, a crash, the node itself, and then its outputs.
     pub(super) fn observe_step(&mut self, step: &SeenStep<'_, S::Machine>) {
         let (node, last) = (step.id, step.after.durable());
+        // If several persists completed in the step, these are the states of the disk in between.
         let passed = step.left.iter().filter_map(|left| match left {
             AnyOutput::Durable(durable) => Some(&**durable.get::<Shared<_>>()),
             _ => None,

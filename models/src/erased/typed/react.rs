@@ -32,9 +32,10 @@ use crate::steps::react::ATTEMPTS_MAX;
 /// The first request id of an operator. Clients' ids are lower.
 const ADMIN_IDS: u64 = 1 << 32;
 
-/// The offset for the ids of repeated requests. A server's ids are as large, so a state machine
-/// must not truncate them or calculate with them. All other ids are small, because counterexamples
-/// show them.
+/// The offset for the ids of *repeated* requests, which a simulation sends outside the clients'
+/// history. A real server gives its requests such large ids too, so a state machine must not
+/// truncate them or calculate with them. All other ids are small, because counterexamples show
+/// them.
 const LARGE_IDS: u64 = 1 << 62;
 
 impl<S: ModelSystem> DynHandler for TypedSystem<S> {
@@ -44,6 +45,8 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
             client: planned.client,
             is_first_of_client: clients.insert(planned.client),
             read: planned.read,
+            // `follows` is an operation that must be invoked first. With `may_renew`, a client may
+            // try again after a definite refusal.
             follows: planned.follows,
             may_retry: self.system.may_retry(&planned.operation),
             may_renew: self.system.may_renew(&planned.operation),
@@ -193,8 +196,11 @@ impl<S: ModelSystem> TypedSystem<S> {
     }
 
     /// Returns the host for a start from a disk that no earlier state has shown: a new disk, or a
-    /// damaged one. No other state could then represent the node's wait for its first write, so
-    /// that wait is only skipped if the system vouches for it.
+    /// damaged one.
+    ///
+    /// The reduction `at_once` skips a node's wait for a write, because a crash during the wait
+    /// equals a crash in the state before the step. Here, no such state exists. So the wait is only
+    /// skipped if the system vouches for it.
     fn first_host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         let mut host = self.host(id, settings);
         host.reductions.at_once &= S::VOUCHES_FOR_REDUCTIONS;
@@ -208,7 +214,8 @@ impl<S: ModelSystem> TypedSystem<S> {
         settings: &Settings,
     ) -> Host<'_, S::Machine> {
         match input {
-            // The first sessions are part of the start, and a free choice may be too.
+            // The first sessions are part of the start, and a free choice may be too. An input does
+            // not show whether it belongs to the start, so all inputs of these kinds count.
             AnyInput::Damage(_)
             | AnyInput::LoseFolder
             | AnyInput::Link(..)
@@ -351,6 +358,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         mut effects: NodeEffects<S::Machine>,
     ) -> RawReaction {
         let has_other_disk = before.is_some_and(|before| before.durable() != node.durable());
+        // `passed` has the intermediate states of the disk, if several persists completed.
         let wrote = has_other_disk || !effects.passed.is_empty();
         let (mut outputs, mut timers) = (Vec::new(), Vec::new());
         self.erase_effects(id, node.clock(), &mut effects, (&mut outputs, &mut timers));
@@ -375,6 +383,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         for durable in effects.passed.drain(..) {
             outputs.push(AnyOutput::Durable(AnyValue::new(durable)));
         }
+        // `left` has the outputs that have left the node.
         for departure in effects.left.drain(..) {
             outputs.extend(self.erase_output(id, clock, departure));
         }
@@ -462,6 +471,8 @@ fn to_event<M: Machine>(stimulus: &Stimulus<M>, to: NodeId) -> Event {
             Input::Message { from, message } => Event::Message {
                 from: *from,
                 message: message_to(to, message),
+                // True if a duplicate of the message stays in flight. Only the caller knows that,
+                // and sets it.
                 copy: false,
             },
             Input::Timer(timer) => Event::Timer(hash_of(timer)),

@@ -19,7 +19,8 @@ pub(super) struct TypedStepper<S: ModelSystem> {
     /// For each node, its state machine before its last step. Observers compare the old with the
     /// new.
     copies: Vec<MachineCopy<S::Machine>>,
-    /// True if observers could see the state machine before the last step.
+    /// True if observers could see the state machine before the last step. It is *shown* to them
+    /// only while none of its outputs waits for the disk.
     was_shown: bool,
     /// True if the last step changed its state machine.
     has_changed: bool,
@@ -84,6 +85,8 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
         settings: &Settings,
         effects: &mut StepEffects,
     ) {
+        // The label holds the facts about the node that type-erased code reads, such as its timers
+        // and its clock.
         let (label, value) = node.parts_mut();
         let node = value.make_mut::<Node<S::Machine>>();
         self.was_shown = node.shown().is_some();
@@ -93,16 +96,21 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
         );
 
         self.has_changed = self.react_and_compare((id, node), input, settings);
+        // True if any of those facts has changed.
         let is_other_host = label.update(&self.system.system, node);
 
         effects.wrote = std::mem::take(&mut self.effects.wrote);
         effects.changed = self.has_changed || is_other_host || effects.wrote;
+        // True if properties would see something else: another state machine, or one that has
+        // become shown or hidden.
         effects.shows_other = self.has_changed || self.was_shown != node.shown().is_some();
         let lists = (&mut effects.outputs, &mut effects.timers);
         self.system
             .erase_effects(id, node.clock(), &mut self.effects, lists);
     }
 
+    /// Passes the last step to the ghost, the system's record of past events. Returns whether the
+    /// ghost was written to, and the first violation.
     fn observe(
         &self,
         ghost: &mut AnyValue,
@@ -124,6 +132,7 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
         };
 
         let draft = Draft::in_place(ghost.make_mut());
+        // With `None`, violations of all properties count.
         let mut observer = GhostObserver::new(&self.system.system, draft, None);
         observer.observe_step(&step);
         (observer.draft.is_written(), observer.first)

@@ -1,8 +1,13 @@
 //! Verifies symmetry: learns the images (renamed counterparts) of values, and compares every step
 //! and judgement of a state with those of its twins (the renamed states).
 //!
-//! After a difference, a value without images becomes its own image. The threads can then finish
-//! their current states.
+//! A *reaction* is the result of one input to one node. The *ghost* is the system's record of past
+//! events. The *core* of a state is the state without its network and budgets. `plain` is the same
+//! model without symmetry, in which the twins take their steps.
+//!
+//! A *difference* is any case in which a twin behaves differently from its state, and it ends the
+//! search. After a difference, a value without images becomes its own image. The threads can then
+//! finish their current states.
 
 use tribunal_machine::NodeId;
 
@@ -27,7 +32,8 @@ pub(super) enum Observation {
     /// A history, a reaction, the node, the operation that is requested from it, and two flags:
     /// whether the node goes down, and whether its responses are lost.
     OfClients(u32, u32, NodeId, Option<u8>, [bool; 2]),
-    /// A new ghost. If symmetry is promised, only a new value needs its images.
+    /// A new ghost. If the system promises that its properties ignore names, effects are not
+    /// compared, and only a new value needs its images.
     NewGhost(u32),
     NewHistory(u32),
 }
@@ -124,7 +130,9 @@ impl Symmetry {
         }
 
         let reaction = self.plain.react(twin, input);
-        // A message that a state has dropped may have its effect in a twin of a later one.
+        // The audit verifies that a message which the search dropped as harmless has no effect in
+        // any later state. The search visits only one of each set of twins, so the audit must learn
+        // of the twins' steps too.
         if let Some(audit) = &self.plain.audit {
             audit.note_reaction(twin, &reaction);
         }
@@ -258,8 +266,9 @@ impl Symmetry {
         }
     }
 
-    /// Verifies that a message is dead in the twins exactly if `is_dead`. Call this whenever the
-    /// system is asked whether a message is dead.
+    /// Verifies that a message is dead in the twins exactly if `is_dead`. A message is *dead* if
+    /// the system declares that it can have no more effect. Call this whenever the system is asked
+    /// that.
     pub(crate) fn compare_death(
         &self,
         envelope: &Shared<AnyEnvelope>,
@@ -289,8 +298,11 @@ impl Symmetry {
         }
 
         let (system, start) = (&self.plain.system, &self.plain.start);
+        // The twins must also agree on whether the cluster may stay in this state, and whether it
+        // is beyond the system's own bound.
         let ends = |state| track_reads(|| (system.may_end(state), system.is_beyond(start, state)));
         let (own_ends, mut read) = ends(state);
+        // True while the result holds for all states with this core.
         let mut lasts = true;
         for (_, twin) in &self.twins(state) {
             let (of_twin, does_last) = self.plain.evaluate(twin);
@@ -335,6 +347,7 @@ fn observations(state: &AnyCluster, action: &Action) -> [Option<Observation>; 2]
 fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
     match reaction {
         AnyReaction::NoOp => None,
+        // The flags are: panicked, changed the node, violated a rule.
         AnyReaction::Panic(_) => Some(([true, false, false], Vec::new())),
         AnyReaction::Effect {
             changed,

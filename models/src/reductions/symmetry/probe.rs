@@ -1,9 +1,9 @@
 //! Decides whether a search restarts with symmetry.
 //!
-//! A small search spends its time on new reactions, and each twin (renamed state) needs its own. So
-//! a search begins without symmetry. Once it has proved large, a few random walks test which pairs
-//! of nodes are interchangeable. The walks only choose the renamings, which the search then
-//! verifies.
+//! A small search spends its time on computing new *reactions*, the results of an input to a node.
+//! Each twin (renamed state) needs its own. So a search begins without symmetry. Once it has proved
+//! large, a few random walks test which pairs of nodes are interchangeable. The walks only choose
+//! the renamings, which the search then verifies.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -39,8 +39,9 @@ pub(crate) struct SymmetryProbe {
 impl SymmetryProbe {
     /// Creates a probe that runs after `states` states. `None` if this model cannot use symmetry.
     pub(crate) fn after(states: u64, model: &AnyModel) -> Option<Self> {
-        // Requests for changes and transfers name nodes, and deadlines ask the system about whole
-        // states.
+        // Requests for changes and transfers name nodes. With timing assumptions (`synchrony`), the
+        // system reads the whole state to decide whether a timer is due, and that is not compared
+        // with the twins.
         let bounds = model.settings.bounds;
         let names_nodes = bounds.get(Limit::Changes) > 0 || bounds.get(Limit::Transfers) > 0;
         let is_possible = model.settings.reductions.symmetry
@@ -102,12 +103,16 @@ fn find_renamings(model: &AnyModel) -> Result<Vec<Renaming>, String> {
 /// Swaps two nodes on random walks, and returns the first difference that this makes.
 fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<String> {
     let mut model = original.uncached();
+    // Leave out the liveness properties, whose searches are costly. Treat the network as a set if
+    // the original does.
     model.recoveries.clear();
     model.is_set = original.is_set;
+    // The order of a broadcast depends on names, so sort the messages that wait for a disk.
     model.held = match original.held {
         HeldMessages::AsSent => HeldMessages::ByReceiver,
         sorted => sorted,
     };
+    // The walks use one thread, which is the `1` here and below.
     let mut model = model.interning(1);
 
     let identity = Renaming::identity(model.start.size());
@@ -123,6 +128,8 @@ fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<St
     symmetry.difference().map(str::to_owned)
 }
 
+/// Takes random steps. The model compares each judgement and each step with the twin's, and stops
+/// at a difference.
 fn walk(model: &AnyModel, cache: &mut ThreadCache, random: &mut ChaCha8Rng) {
     let mut state = model.start.clone();
     for _ in 0..STEPS_MAX {

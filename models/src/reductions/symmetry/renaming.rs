@@ -1,12 +1,13 @@
-//! Permutations of the nodes.
+//! Permutations of the nodes, or *renamings*, for the symmetry reduction. A search visits only one
+//! of the states that differ just by a renaming.
 
 use tribunal_machine::NodeId;
 
 use crate::erased::dyn_system::AnyInput;
 use crate::steps::action::ModelStep;
 
-/// The maximum number of renamings: all permutations of four nodes. Each costs a twin of every
-/// reaction, and a hash of every successor.
+/// The maximum number of renamings: all permutations of four nodes. For each renaming, a search
+/// must compute every step of a node again, and another hash of every successor.
 pub(super) const RENAMINGS_MAX: usize = 24;
 
 /// The new name of each node.
@@ -25,8 +26,8 @@ impl Renaming {
         Renaming(names)
     }
 
-    /// Returns all renamings that keep each node in its class, the identity first. If they are too
-    /// many, the first nodes of a class keep their names.
+    /// Returns all renamings that keep each node in its *class* of interchangeable nodes, the
+    /// identity first. If they are too many, the first nodes of a class keep their names.
     pub(super) fn within(classes: &[Vec<NodeId>], nodes: usize) -> Vec<Self> {
         let mut all = vec![Renaming::identity(nodes)];
         for class in classes {
@@ -60,7 +61,8 @@ impl Renaming {
         members.fold(0, |set, (new, _)| set | 1 << new.0)
     }
 
-    /// Renames the node in an input. A message is left unchanged.
+    /// Renames the node in an input. A message is left unchanged: only the protocol knows its
+    /// content, so the caller must look up its renamed counterpart.
     pub(super) fn of_input<'a>(&self, input: AnyInput<'a>) -> AnyInput<'a> {
         match input {
             AnyInput::Link(peer, up) => AnyInput::Link(self.of(peer), up),

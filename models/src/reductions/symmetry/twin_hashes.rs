@@ -28,6 +28,7 @@ type Sums = SmallVec<[u64; RENAMINGS_MAX]>;
 
 /// The first of the positions that salt the components. A node's position is its number, from 1.
 const HISTORY: u64 = 1 << 8;
+/// The system's record of past events.
 const GHOST: u64 = 2 << 8;
 const HALTED: u64 = 3 << 8;
 const MESSAGE: u64 = 4 << 8;
@@ -67,6 +68,7 @@ impl HashRows {
             let hash = |index| mix_position(place(index), images.get(value, index).entry().hash);
             self.hashes.extend((0..count).map(hash));
             self.ends.resize(self.ends.len().max(number + 1), 0);
+            // The table never has 2³² hashes.
             self.ends[number] = u32::try_from(self.hashes.len()).expect("fewer images");
         }
         let end = self.ends[number] as usize;
@@ -108,7 +110,8 @@ impl Symmetry {
         }
     }
 
-    /// Returns a fingerprint that is the same for all states whose cores are twins.
+    /// Returns a fingerprint that is the same for all states whose cores are twins. The *core* is a
+    /// state without its network and budgets.
     pub(crate) fn core_fingerprint(&self, state: &AnyCluster) -> u64 {
         let core = self.rows().core(state);
         let rest = (state.had_faults, &state.broken);
@@ -214,6 +217,8 @@ impl Rows<'_> {
             add(&mut sums, self.message(envelope));
         }
 
+        // Lossy links keep their messages in the unordered bag above. With sessions, each link has
+        // an ordered *lane*, and `state` is the state of its session.
         for (from, to, lane) in network.lanes_between() {
             let place = |to: NodeId, from: NodeId| LANE | u64::from(from.0 << 4 | to.0);
             let renamings = self.symmetry.renamings.iter();
@@ -268,8 +273,8 @@ fn common_hash(had_faults: bool, broken: &Option<Shared<Violation>>, budget: Bud
     content_hash(TWIN, &(had_faults, broken, budget))
 }
 
-/// Combines the hashes of all twins. Each hash is mixed first, since plain sums would forget which
-/// components are in the same twin.
+/// Combines the hashes of all twins. Each hash is first mixed in two rounds, since plain sums would
+/// forget which components are in the same twin.
 fn fold(twins: impl Iterator<Item = u64>) -> u64 {
     let mixed = twins.map(|hash| mix_position(TWIN, mix_position(TWIN, hash)));
     mixed.fold(0, u64::wrapping_add)

@@ -16,16 +16,20 @@ use super::calm::{CalmCluster, StageResult};
 use super::stall::{Stall, names_of, silence_hint, time_limit};
 use super::{LivenessPhase, LivenessResult, core_or_all};
 
+/// The name and the description of the goal that counts the seeds with this stage.
 pub(super) const ALL_ANSWER: (&str, &str) = (
     "each healed node answers",
     "after the faults, each healed node receives a request and answers it",
 );
 
 impl LivenessPhase<'_> {
-    /// Returns whether a healed node must still answer a request from the time of faults. If the
-    /// node has answered in the settled cluster, only a thorough phase tests that no later request
-    /// was needed.
+    /// Returns whether a healed node must still answer a request from the time of faults.
+    ///
+    /// `at_heal` is the cluster when the faults end, and `settled` is the same cluster after it has
+    /// served a further request. If the node has answered by then, only a *thorough* phase, which
+    /// some seeds have, tests that it would have done so without that request.
     pub(super) fn must_await_answers(&self, at_heal: &SimCluster, settled: &SimCluster) -> bool {
+        // `only` is the one property that matters while its counterexample is shortened.
         if self.only.is_some_and(|only| only != IS_ANSWERED) {
             return false;
         }
@@ -56,8 +60,10 @@ impl LivenessPhase<'_> {
     }
 }
 
-/// Sends a request to each node, all at once. Only this finds a node that ignores a request,
-/// because a planned request that changes nothing does not count as made.
+/// Sends a request to each node of `calm`, a copy of the healed cluster, all at once.
+///
+/// Only this finds a node that ignores a request. In other phases, a request without any effect
+/// counts as not made, so that its client can ask another node.
 pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
     if !calm.must_answer() {
         return Ok(());

@@ -38,6 +38,7 @@ pub(super) type StageResult<T = ()> = Result<T, StageEnd>;
 
 impl<'a> CalmCluster<'a> {
     pub(super) fn new(liveness: &'a LivenessPhase<'a>, start: &SimCluster) -> Self {
+        // `Repeats` are clients that repeat operations outside the history, and record the results.
         Self::with_clients(liveness, start, Repeats::default())
     }
 
@@ -52,6 +53,7 @@ impl<'a> CalmCluster<'a> {
         of: &SimCluster,
         mut clients: Repeats,
     ) -> Self {
+        // Properties know only the planned operations, so this copy does not check them.
         let mut world = of.unjudged_fork();
         let core = core_or_all(&world, liveness.core);
         clients.leaders = core.clone();
@@ -136,7 +138,8 @@ impl<'a> CalmCluster<'a> {
         };
 
         if let Some(lines) = &mut record.lines {
-            // The events so far do not lead to a stage that begins at the heal.
+            // A stage that begins at the heal branches off before the recorded events, so they are
+            // not part of its path.
             if is_from_heal {
                 lines.clear();
             }

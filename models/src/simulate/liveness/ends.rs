@@ -1,5 +1,6 @@
-//! The liveness stage that checks the properties of the final state, once all nodes are back and
-//! clients have stopped.
+//! The *liveness phase* of a simulation follows the faults, and consists of several stages. This
+//! stage checks the properties of the final state, once all nodes are back and clients have
+//! stopped.
 //!
 //! Such a property is often true before anything has happened, or while a message is on its way. So
 //! it counts only after the cluster has run for a while.
@@ -27,13 +28,16 @@ impl LivenessPhase<'_> {
 
     /// Heals all nodes, and waits until each property of the final state holds.
     pub(super) fn await_end(&self, world: SimCluster) -> Option<LivenessResult> {
-        // An empty core heals all nodes.
+        // The core is the set of nodes to heal. An empty core singles out no node, so all are
+        // healed.
         let all_healed = LivenessPhase { core: &[], ..*self };
         let load = ClientLoad::Awaiting(Vec::new());
         let mut phase = all_healed.begin(world, RngStream::Calm, load);
+        // Stop the clients, and let time pass without waiting for any condition.
         phase.begin_settling(SettlingAim::None);
 
         let unjudged = UNJUDGED_TIMEOUTS * phase.conditions.election;
+        // Run without a limit on steps. `None` means that the simulation was stopped.
         phase
             .run_until(u64::MAX, unjudged, self.stopped)
             .then_some(())?;
@@ -56,6 +60,7 @@ impl LivenessPhase<'_> {
 /// Returns the stall for a property of the final state that still does not hold.
 fn missed_end(phase: &SimPhase, property: &AnyProperty) -> Option<Stall> {
     let world = &phase.world;
+    // With no nodes named, the property judges the whole cluster.
     let judged = world.model.system.judge(property.index, &world.state, &[]);
     let reason = judged.err()?;
 

@@ -1,5 +1,6 @@
 //! Counts the seeds in which each progress property was checked, and gives the reasons for skipping
-//! the other seeds.
+//! the other seeds. A *seed* is one random simulation. Its *core* is the set of nodes that are
+//! healed after the faults.
 
 use crate::definition::system::{
     Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
@@ -34,8 +35,8 @@ impl JudgedSeeds {
 struct Tally {
     name: &'static str,
     property: &'static str,
-    /// The goal that a seed reaches if it checks this property. Without a goal, [`Counts::healed`]
-    /// counts the seeds.
+    /// The name of the goal that a seed reaches if it checks this property. Without a goal, the
+    /// count is [`Counts::healed`]: the seeds whose core completed an operation.
     goal: Option<&'static str>,
     /// A description of the seeds that the simulator itself leaves out.
     left_out: Option<&'static str>,
@@ -51,6 +52,7 @@ pub(in crate::simulate) const UNJUDGED_HISTORY: (&str, &str) = (
     "where the search for an order of many open operations gave up",
 );
 
+/// The lines of the report. Each goal is a pair of its name (`.0`) and its description.
 const TALLIES: [Tally; 7] = [
     Tally {
         name: PROGRESS,
@@ -70,6 +72,8 @@ const TALLIES: [Tally; 7] = [
         name: TAKES_WRITES,
         property: TAKES_WRITES,
         goal: Some(partial::PARTITIONED.0),
+        // A seed *borrows* settings if it takes their values from the system's searches.
+        // `partial.rs` says why seeds with an even number of nodes matter more.
         left_out: Some("with two nodes or borrowed settings, nor in most seeds of odd size"),
         exemption: "where the system does not promise it",
     },
@@ -124,8 +128,8 @@ pub(in crate::simulate) fn is_untested(property: &str, counts: &Counts) -> bool 
     tally.is_some_and(|tally| tally.judged(counts) == 0)
 }
 
-/// Stores each tally, with the system's exemption, among the goals, because a report cannot get a
-/// new field.
+/// Stores each tally, with the system's exemption, among the goals. The report is a public struct,
+/// so a new field would break its users.
 pub(in crate::simulate) fn add_tallies(spec: &SystemSpec, counts: &mut Counts) {
     // The other properties are about requests, so they need clients.
     let applies = |it: &&Tally| spec.clients != Clients::None || it.property == LEFT_BEHIND;

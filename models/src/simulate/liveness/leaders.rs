@@ -10,6 +10,7 @@ use crate::definition::system::{LEADER_STAYS, Violation};
 use super::calm::{CalmCluster, StageResult};
 use super::stall::names_of;
 
+/// The name and the description of the goal that counts the seeds with this stage.
 pub(super) const WATCHED: (&str, &str) = (
     "a leader is watched",
     "after the faults, a leader stays for ten election timeouts",
@@ -26,6 +27,7 @@ const HALF_ROUND: u64 = 5;
 /// reset.
 const REQUESTS_PER_TIMEOUT: u64 = 5;
 
+/// Runs the stage on `calm`, a copy of the cluster without faults. Its `core` has the healed nodes.
 pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
     let world = &calm.phase.world;
     if !world
@@ -37,6 +39,7 @@ pub(super) fn watch_leaders(calm: &mut CalmCluster<'_>) -> StageResult {
     }
 
     for _ in 0..ROUNDS {
+        // `repeats()` has what the stage's clients have observed, including changes of the leader.
         let deposed_before = calm.phase.repeats().deposed.len();
         run_round(calm)?;
 
@@ -67,6 +70,7 @@ fn run_round(calm: &mut CalmCluster<'_>) -> StageResult {
     for _ in 0..HALF_ROUND * REQUESTS_PER_TIMEOUT {
         let leader = calm.phase.repeats().leaders.last().copied();
         if let (Some(leader), Some(operation)) = (leader, calm.draw_operation()) {
+            // Send the operation to the leader, outside the history.
             calm.phase.repeat(operation, leader);
         }
         calm.wait(calm.timeouts(1) / REQUESTS_PER_TIMEOUT)?;

@@ -23,6 +23,7 @@ use crate::steps::action::ModelStep;
 
 use super::calm::{CalmCluster, StageEnd, StageResult};
 
+/// The name and the description of the goal that counts the seeds with this stage.
 pub(super) const MEASURED: (&str, &str) = (
     "a node is measured",
     "after the faults, clients repeat operations until a node's state stops growing",
@@ -62,6 +63,7 @@ const REST: u64 = 3;
 /// clean up.
 const LONG_REST: u64 = 100;
 
+/// Runs the stage on `calm`, a copy of the healed cluster without faults.
 pub(super) fn measure_a_node(calm: &mut CalmCluster<'_>) -> StageResult {
     let Some(trial) = LeakTrial::draw(calm) else {
         return Ok(());
@@ -250,12 +252,14 @@ impl LeakTrial {
 
     fn restart_and_serve(&self, calm: &mut CalmCluster<'_>, rest: u64) -> StageResult {
         let kept = calm.phase.world.state.node(self.node).outstanding;
+        // All pending writes survive, and the disk is not damaged.
         calm.phase
             .take_step(ModelStep::crash(self.node, kept, false));
         calm.wait(calm.timeouts(rest))?;
 
         // Some nodes catch up only with the next operation.
         self.serve(calm, BATCH)?;
+        // Wait one election timeout after a usual rest, and in proportion after a long one.
         calm.wait(calm.timeouts(rest / REST))
     }
 

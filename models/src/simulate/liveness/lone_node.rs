@@ -25,7 +25,9 @@ pub(in crate::simulate) const LEFT_ALONE: (&str, &str) = (
 /// itself, and one more to take requests.
 const TIMEOUTS: u64 = 8;
 
+/// Runs the stage on `calm`, a copy of the healed cluster without faults.
 pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult {
+    // Losing the folder takes a crash, so a seed without crashes skips the stage.
     let has_kills = calm.liveness.conditions.faults.contains(&Fault::Kill);
     let has_peers = calm.phase.world.state.size() > 1;
     let nodes = calm.live_nodes();
@@ -43,7 +45,8 @@ pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult
         return Ok(());
     }
 
-    // A guard that holds clients back passes without a run.
+    // With some guards, a server refuses all clients until a peer has accepted it. The state
+    // machine then gets no request, so there is nothing to simulate.
     if !empty_folder().holds_clients(guard) {
         // The other nodes play no part, and their steps would only take time.
         for peer in calm.phase.world.state.nodes().filter(|peer| *peer != node) {

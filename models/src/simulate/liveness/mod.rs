@@ -2,7 +2,8 @@
 //! *core* is the set of nodes that are healed, and a *stall* is a failure to make progress.
 //!
 //! The phase has stages, each with its own bound of virtual time. All but the first two run on a
-//! copy of the cluster, so they do not disturb each other. Only a thorough phase has the last four.
+//! copy of the cluster, so they do not disturb each other. Only a thorough phase has the last four
+//! of the table. The partial partition, which any phase may have, runs after all others.
 //!
 //! | stage | begins | file |
 //! |---|---|---|
@@ -52,10 +53,12 @@ pub(super) struct LivenessPhase<'a> {
     pub(super) conditions: &'a SwarmConfig,
     /// The nodes that must make progress; empty if even all nodes need not.
     pub(super) core: &'a [NodeId],
+    /// The kind of record that the phase keeps of its steps.
     pub(super) keeping: Keeping,
     /// True if the phase includes the stages whose clients repeat operations.
     pub(super) is_thorough: bool,
-    /// True if the phase follows the whole safety phase.
+    /// True if the phase follows the whole *safety phase*, in which faults are injected, and not
+    /// only a part of it. Only such a phase tests a partial partition.
     pub(super) is_last: bool,
     /// The property whose path is being shortened. The stages of other properties are left out.
     pub(super) only: Option<&'static str>,
@@ -160,6 +163,7 @@ impl LivenessPhase<'_> {
             .fault_free(world.model.system.longest_wait());
         let mut phase = SimPhase::new(world, conditions, rng, load);
         for node in others {
+            // Take the node out of the cluster for good.
             phase.faults.remove(node);
         }
         phase.record = self.keeping.empty_record();

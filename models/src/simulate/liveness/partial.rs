@@ -4,9 +4,10 @@
 //! Such a node can do more harm than one that is down: it may keep a follower from voting, or win
 //! votes that it cannot use. Links are cut in both directions.
 //!
-//! Mostly, the leader is outside the majority. A write must succeed within ten times the usual
-//! limit, and another write a few timeouts later. So the stage finds a cluster that is blocked, and
-//! not one that is only slow. Its writes are outside the history, so it checks no safety property.
+//! Mostly, the leader is outside the majority. A write must succeed within ten times the time limit
+//! of the other stages, and another write a few timeouts later. So the stage finds a cluster that
+//! is blocked, and not one that is only slow. Its writes are outside the history, so it checks no
+//! safety property.
 //!
 //! All seeds with an even number of nodes have this stage, and a quarter of the others, if the system
 //! promises it.
@@ -27,6 +28,7 @@ use super::calm::{CalmCluster, StageEnd, StageResult};
 use super::stall::names_of;
 use super::{LivenessPhase, LivenessResult};
 
+/// The name and the description of the goal that counts the seeds with this stage.
 pub(super) const PARTITIONED: (&str, &str) = (
     "a partial partition is survived",
     "after the faults, two writes complete while a minority keeps only some of its links",
@@ -64,6 +66,8 @@ const CLIENT_TIMEOUT: u64 = 8;
 const PATIENCE: u64 = 10;
 
 impl LivenessPhase<'_> {
+    /// Runs the stage, if the seed has it. It starts from a copy of either `at_heal`, the cluster
+    /// when the faults end, or `settled`, the cluster after it has finished its work.
     pub(super) fn run_partial_partition(
         &self,
         at_heal: &SimCluster,
@@ -80,6 +84,7 @@ impl LivenessPhase<'_> {
         } else {
             &settled.world
         };
+        // An empty core singles out no node, so all nodes are healed.
         let all_healed = LivenessPhase { core: &[], ..*self };
         let mut calm = CalmCluster::new(&all_healed, start);
 
@@ -95,10 +100,13 @@ impl LivenessPhase<'_> {
 
     fn has_partial_partition(&self, world: &SimCluster, rng: &mut SimRng) -> bool {
         let size = world.state.size();
+        // `only` is the one property that matters while its counterexample is shortened.
         let is_wanted = matches!(self.only, None | Some(TAKES_WRITES | NO_PANIC));
+        // The system's promise may not hold with unusual settings (`is_varied`).
         let is_promised = world.model.system.survives_partial_partitions()
             && !self.conditions.is_varied
             && majority(size) < size;
+        // A seed has several liveness phases. Only the one at its end has this stage.
         self.is_last
             && is_wanted
             && is_promised
@@ -142,6 +150,7 @@ impl PartialPartition {
         PartialPartition { core, cut }
     }
 
+    /// Cuts the links in `calm`, a copy of the healed cluster, and waits for two writes.
     fn await_writes(&self, calm: &mut CalmCluster<'_>) -> StageResult {
         self.require_promise(calm)?;
         let plan = &calm.phase.world.model.plan;

@@ -18,7 +18,8 @@ use super::{LivenessPhase, LivenessResult, core_or_all};
 /// The property that a healed core of the nodes completes an operation.
 pub const PROGRESS: &str = "A Healed Core Makes Progress";
 
-/// The goal that counts the seeds in which [`LEFT_BEHIND`] did not hold at once.
+/// The goal that counts the seeds, or simulations, that still had unfinished work after the faults.
+/// Only they test [`LEFT_BEHIND`], which demands that the nodes finish it.
 pub(super) const SETTLES: (&str, &str) = (
     "the cluster has to settle",
     "something was still open after the faults, and the nodes had to finish it",
@@ -30,7 +31,11 @@ pub(super) const WITH_NODES_DOWN: (&str, &str) = (
 );
 
 impl LivenessPhase<'_> {
+    /// Runs both stages, and returns the phase with its stall, if it has one. Returns `None` if the
+    /// simulation was stopped.
     pub(super) fn serve_and_settle(&self, world: SimCluster) -> Option<LivenessResult> {
+        // Clients send requests until one succeeds. They have asked for nothing yet, and the time
+        // is 0.
         let asked = BTreeSet::new();
         let mut phase = self.begin(world, RngStream::Liveness, ClientLoad::One { asked, at: 0 });
         // Progress cannot be required without a core, or without an operation to request.
@@ -47,6 +52,7 @@ impl LivenessPhase<'_> {
             return Some((phase, Some(stall)));
         }
 
+        // `healed` counts seeds, and this is one.
         (phase.counts.healed, phase.counts.healed_slowest) = (1, phase.now);
         if self.core.len() < phase.world.state.size() {
             phase.counts.reach(WITH_NODES_DOWN);
@@ -63,6 +69,8 @@ impl LivenessPhase<'_> {
         }
 
         phase.restart_clock();
+        // If the last messages are recorded for a report, begin again, so that they all belong to
+        // this stage.
         phase.record.messages = self.keeping.empty_record().messages;
         // The other nodes run, but cannot reach anyone.
         for node in self.others(&phase.world) {
@@ -112,7 +120,8 @@ fn left_behind(phase: &SimPhase, core: &[NodeId]) -> Option<Stall> {
 fn only_straggler(world: &SimCluster, core: &[NodeId]) -> Option<NodeId> {
     let is_straggler = |node: &NodeId| {
         let rest: Vec<NodeId> = core.iter().copied().filter(|other| other != node).collect();
-        // The system's judgement may rely on a core that must make progress.
+        // Removing the node proves nothing if the rest need not make progress. The system may
+        // accept any state of such a rest, such as a minority.
         world.model.system.must_progress(&world.state, &rest) && world.left_behind(&rest).is_ok()
     };
     let stragglers: Vec<NodeId> = core.iter().copied().filter(is_straggler).collect();

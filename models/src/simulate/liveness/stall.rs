@@ -1,5 +1,6 @@
-//! A stall: a violation of the liveness phase that no single step shows. Also helpers for
-//! describing one.
+//! A stall: a violation that no single step shows, such as a client that never gets a response. It
+//! is found by a stage of the *liveness phase*, which follows the faults of a simulation. This file
+//! also has helpers for describing stalls.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -40,8 +41,8 @@ impl Stall {
         }
     }
 
-    /// Describes the whole liveness phase as the step after `walk`: the final state of each node,
-    /// and the last messages.
+    /// Describes the whole liveness phase as one more step after `walk`, the path through the
+    /// faults. The step has the final state of each node, and the last messages.
     pub(in crate::simulate) fn as_step(&self, walk: &StatePath) -> PathStep {
         let mut changes = Vec::new();
         for node in self.end.nodes() {
@@ -71,8 +72,8 @@ pub(super) fn names_of(nodes: &[NodeId]) -> String {
     Vec::from_iter(nodes.iter().map(NodeId::to_string)).join(", ")
 }
 
-/// Returns a clause for the end of a report's sentence, if the core has stopped trying or floods
-/// the network.
+/// Returns a clause for the end of a report's sentence, if the healed nodes in `core` have stopped
+/// trying or flood the network.
 pub(super) fn silence_hint(phase: &SimPhase, core: &[NodeId]) -> &'static str {
     if phase.is_flooded() {
         return "; the messages multiply without end, so the wait was ended early";
