@@ -20,6 +20,8 @@ fn main() {
 
     let why = build("clock", "src/mechanisms/clock/preload.rs");
     println!("cargo::rustc-env=TRIBUNAL_NO_CLOCK={why}");
+    // Only the clock's reason is passed on. The users of these two libraries just test whether the
+    // file is empty.
     build("retry", "src/mechanisms/disk/retry/preload.rs");
     build("voidstar", "src/mechanisms/voidstar/library.rs");
 }
@@ -40,6 +42,7 @@ fn build(name: &str, source: &str) -> String {
 fn compile(name: &str, source: &str, library: &Path) -> Result<(), String> {
     let said = |name: &str| env::var(name).unwrap_or_default();
     let target = ["OS", "ENV", "ARCH"].map(|name| said(&format!("CARGO_CFG_TARGET_{name}")));
+    // `library_of` names the C library, such as `gnu` or `musl`.
     let [system, library_of, machine] = target.each_ref().map(String::as_str);
     if (system, library_of) != ("linux", "gnu") || !["x86_64", "aarch64"].contains(&machine) {
         return Err("that needs Linux with glibc, on x86_64 or aarch64".into());

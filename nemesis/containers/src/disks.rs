@@ -33,9 +33,10 @@ pub struct RunDisks {
 }
 
 impl RunDisks {
-    /// Creates everything that the launchers need. The calling thread must have its own mount
-    /// namespace.
+    /// Creates everything that the launchers need. A *launcher* is the process that starts a node's
+    /// container. The calling thread must have its own mount namespace.
     pub fn create(layout: &RunLayout, run: &Path) -> Result<RunDisks, String> {
+        // Ask a separate process to clean up the run's folder, even if this process is killed.
         session::entrust(run);
         let mut disks = RunDisks {
             run: run.to_owned(),
@@ -51,6 +52,7 @@ impl RunDisks {
         for storage in &layout.shared {
             disks.mount_shared(storage)?;
         }
+        // The host view lets tests on the host see the bind mounts as the containers do.
         if let Some(view) = &layout.host_view {
             let prepared = disks.prepare_view(view);
             prepared.map_err(|why| format!("cannot show the bind mounts to the tests: {why}"))?;
@@ -59,6 +61,8 @@ impl RunDisks {
     }
 
     fn prepare_view(&mut self, view: &HostView) -> io::Result<()> {
+        // The view is mounted over the sources of the bind mounts, so a missing source needs an
+        // empty folder.
         self.mount_points =
             Vec::from_iter(view.outermost_sources().filter_map(MountPoint::reserve));
 
@@ -99,6 +103,7 @@ impl Drop for RunDisks {
 /// Mounts new overlays over those that a container shares with tests. An overlay does not notice
 /// changes to its layers, so the old one would still show data that a power loss has removed.
 pub fn renew_overlays(launch: &Launch) -> Result<(), String> {
+    // Only layers in the node's data folder are part of its disk, so only they can have changed.
     for mount in &launch.mounts {
         if let Storage::Overlay {
             lower,
@@ -122,6 +127,8 @@ fn prepare_node(launch: &Launch) -> io::Result<()> {
     fs::set_permissions(&scratch, Permissions::from_mode(0o700))?;
     fs::write(scratch.join(LAUNCH_FILE), serde_json::to_vec(launch)?)?;
     create_missing_storage(launch)?;
+    // If the container runs with the user's own id, make that id the owner of its writable bind
+    // mounts.
     own_user::hand_over(launch)
 }
 
@@ -182,6 +189,9 @@ fn copy_parents(lower: &Path, upper: &Path) -> io::Result<()> {
 /// Like Docker, gives a new volume the files, the owner and the permissions of the image's folder.
 fn create_folder(path: &Path, seeds: &[PathBuf]) -> io::Result<()> {
     let mut folders = seeds.iter().filter(|seed| seed.is_dir());
+    // `seeds` has the initial content of the mount in each container that uses it. Copy the first
+    // folder that has files. If all are empty, the last one still gives the owner and the
+    // permissions.
     let seed = folders
         .clone()
         .find(|seed| has_entries(seed))

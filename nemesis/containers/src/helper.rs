@@ -1,5 +1,8 @@
 //! The hidden command by which this program does jobs for containers in other processes.
 //!
+//! The *janitor* is a process that outlives the command, and then cleans up the folders of its
+//! runs.
+//!
 //! | words | job |
 //! |---|---|
 //! | `run` | is the node in the working folder: starts its container, and serves it |
@@ -48,10 +51,13 @@ fn run_job(words: &[&str]) -> Result<u8, String> {
         ["exec", folder, command @ ..] if !command.is_empty() => {
             return client::execute(Path::new(folder), command);
         }
+        // `execute` replaces this process, so it returns only if it fails.
         ["view", run, program, arguments @ ..] => {
             return Err(view::execute(Path::new(run), program, arguments));
         }
         ["unpack", folder, name, id] => {
+            // The files of an image belong to several users. Only root of a user namespace can
+            // create or remove such files.
             session::become_root()?;
             unpack::unpack(Path::new(folder), name, id)?;
         }

@@ -8,6 +8,9 @@
 //!                 └─ runs probes and commands in it, so that they are part of the node too
 //! ```
 //!
+//! The *runtime* is an OCI runtime such as runc. It starts the container's first process and exits,
+//! and the launcher then becomes the parent of that process.
+//!
 //! The launcher has its own mount namespace, so its mounts end with it, however it ends.
 //!
 //! | module | holds |
@@ -63,7 +66,8 @@ const JOB_TIME_MAX: Duration = Duration::from_secs(10);
 pub fn run() -> Result<u8, String> {
     let launch = Arc::new(read_launch()?);
     signals::block();
-    // A job that has finished before does not run again.
+    // A job that has finished before does not run again. A `Note` is a marker file that outlasts
+    // the launcher.
     if Note::Finished.exists(&launch.node.data) {
         return stay_as_finished(&RequestServer::start(&launch)?);
     }
@@ -75,6 +79,8 @@ pub fn run() -> Result<u8, String> {
     let server = RequestServer::start(&launch)?;
 
     let end = run_container(&launch, &bundle, &server)?;
+    // Unless a job has finished, end as the container did: with the same exit code, or by the same
+    // signal.
     if !is_finished_job(&launch, end) {
         return Ok(end.imitate());
     }
@@ -104,6 +110,8 @@ fn run_container(
         let end = container.wait();
         let _ = output.join();
 
+        // The readiness check reads the note `Repeats`. `was_asked` is true if the harness asked
+        // for a shutdown.
         if is_repeating_job(&container, end) {
             Note::Repeats.write(&launch.node.data, "");
         } else if !is_repeated || end.is_success() || end.was_asked {
@@ -113,9 +121,9 @@ fn run_container(
     }
 }
 
-/// Returns whether the container was an undeclared job. Many files have a container that fills a
-/// database or creates a bucket, and nothing waits for it. Only its exit shows that it is not a
-/// server.
+/// Returns whether the container was a job, although its Compose file does not declare it as one.
+/// Many Compose files have a container that fills a database or creates a bucket, and nothing waits
+/// for it. Only its exit shows that it is not a server.
 fn is_finished_job(launch: &Launch, end: ContainerEnd) -> bool {
     let may_be_job = !launch.node.is_once && launch.service.restart != Restart::Always;
     may_be_job && end.is_success() && !end.was_asked && !Note::Listened.exists(&launch.node.data)

@@ -1,5 +1,8 @@
 //! The layout of one run's containers: their disks, their names and their ports.
 //!
+//! A *launcher* is the process that starts a node's container. *Tests* are the user's commands that
+//! exercise the nodes during a run.
+//!
 //! ```text
 //!   nodes/db/data/overlay-layers/root/   the container's changes to its image
 //!   nodes/db/data/overlay-layers/NAME/   its changes to a bind mount
@@ -97,7 +100,8 @@ struct Member<'a> {
     service: Option<&'a ContainerService>,
 }
 
-/// Returns the time at which an undeclared job finished, given its node's data folder. Only
+/// Returns the time at which an undeclared job finished, given its node's data folder. That is a
+/// container that exits with 0, although its Compose file does not declare it as a job. Only
 /// programs written for 0.2.0 use this; others ask [`Note::Finished`].
 #[doc(hidden)] // only for programs of earlier releases
 pub fn finished_at(data: &Path) -> Option<SystemTime> {

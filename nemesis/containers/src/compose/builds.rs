@@ -56,7 +56,8 @@ impl BuildState {
         })
     }
 
-    /// Returns whether the image with this id was built from the current sources.
+    /// Returns whether the current sources have given the image with this id, so that it need not
+    /// be built again.
     pub fn has_given(&self, id: &str) -> bool {
         fs::read_to_string(&self.file).is_ok_and(|noted| noted == self.note_for(id))
     }

@@ -82,6 +82,7 @@ pub fn find_obstacle(service: &Service) -> Option<String> {
         Some("host") => {
             return Some("`network_mode: host` would put it outside the run's network".into());
         }
+        // The modes `service:NAME` and `container:NAME` join the network of another container.
         Some(mode) if mode.contains(':') => {
             return Some(format!(
                 "`network_mode: {mode}` shares a network, and each node has its own"
@@ -202,7 +203,8 @@ pub fn describe_idle_keys(project: &Project) -> Option<String> {
 fn idle_keys_of(service: &Service) -> Vec<String> {
     let mut keys: Vec<String> = set_keys("", &service.others).collect();
     let mut deploy = service.deploy.others.clone();
-    // The memory limit does have an effect: the container sees it.
+    // The memory limit does have an effect. It is not enforced, but programs find it in the
+    // container's cgroup files.
     if let Some(shown) = deploy
         .get_mut("resources")
         .and_then(|it| it.pointer_mut("/limits/memory"))

@@ -8,9 +8,9 @@ use std::path::Path;
 use nix::mount::MsFlags;
 
 /// The mount options. `userxattr` lets an overlay work without root, since Linux 5.11. `volatile`
-/// skips the sync of the whole file system at the end of each container; only the harness discards
-/// unsynced data. With `index=off`, a new overlay can use the layers of one that a test still has
-/// mounted.
+/// skips the sync of the whole file system at the end of each container. That is safe, because the
+/// host never loses power: the harness only simulates the loss of unsynced data. With `index=off`,
+/// a new overlay can use the layers of one that a test still has mounted.
 const OPTIONS: &str = "userxattr,volatile,index=off";
 
 /// Shows `lower` at `target`, with all changes in `upper`. `work` is on the same file system, and is

@@ -1,8 +1,8 @@
 //! Lets a container with the user's own id write to the user's files, without root.
 //!
-//! The user's files belong to root in the user namespace, and only a copy can have another owner.
-//! So folders are copied into the overlay's upper layer with the user's id, and the container may
-//! override the permissions of the files in them.
+//! The user's files belong to root in the user namespace. The originals must not change, so only a
+//! copy can get another owner. Folders are therefore copied into the overlay's upper layer with the
+//! user's id, and the container may override the permissions of the files in them.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -16,8 +16,9 @@ use crate::layout::{Launch, Storage};
 use crate::session::outside_user;
 use crate::stack::MountSource;
 
-/// The maximum number of folders that are copied. It is enough for a project itself; its
-/// dependencies lie deeper, and are visited later.
+/// The maximum number of folders that are copied. Further folders keep their owner. Folders are
+/// visited breadth first, so the limit is enough for a project itself, and affects only its
+/// dependencies, which lie deeper.
 const FOLDERS_MAX: usize = 2000;
 
 const CAPABILITIES: [&str; 2] = ["CAP_DAC_OVERRIDE", "CAP_FOWNER"];
@@ -76,7 +77,8 @@ fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
             fs::create_dir(&copy)?;
             copy_owner_and_mode(&original, &copy)?;
         }
-        // Skip the folder of the runs, which a device file hides.
+        // Skip the folder of the runs. The upper layer has a device file in its place, which is how
+        // an overlay marks a name as deleted.
         if !copy.is_dir() {
             continue;
         }

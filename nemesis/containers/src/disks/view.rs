@@ -39,12 +39,15 @@ fn enter(run: &Path) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
 
-    // Open all places first, because the first mount may cover the run's folder, which holds them.
-    // A power loss may have removed one.
+    // A *place* has the containers' version of a source, and is mounted over that source. Open all
+    // places first, because the first mount may cover the run's folder, which holds them. A power
+    // loss may have removed one.
     let mut places = Vec::new();
     for (source, place) in &view.sources {
         places.extend(File::open(place).map(|place| (source.as_path(), place)));
     }
+    // Mount the real folder of the run last, so that the test can reach it even if an earlier mount
+    // covers it.
     places.push((run, File::open(run)?));
 
     let mut covered: Vec<&Path> = Vec::new();
@@ -63,6 +66,8 @@ fn enter(run: &Path) -> io::Result<()> {
         }
     }
 
+    // Cover the run's copies of the project with empty folders. Otherwise a test runner would
+    // collect the tests in them too.
     for folder in view.hidden.iter().filter(|it| it.is_dir()) {
         mount(
             Some("tmpfs"),

@@ -10,6 +10,10 @@
 //!
 //! The files belong to the image's user ids, so only a helper process with those ids can add or
 //! remove them.
+//!
+//! Each process that uses an image holds a shared lock on its `image.json`, which keeps the image
+//! from being removed. It also sets the file's modification time, so that the least recently used
+//! images can be found.
 
 use std::cmp::Reverse;
 use std::env;

@@ -1,4 +1,5 @@
-//! Copies the files of an image out of Docker. This runs in a helper that has the image's user ids.
+//! Copies the files of an image out of Docker. This runs in a helper process that is root in a user
+//! namespace, so that each file can keep the owner that it has in the image.
 //!
 //! Docker exports only containers, so one is created, and never started.
 
@@ -65,7 +66,8 @@ pub fn unpack(folder: &Path, name: &str, id: &str) -> Result<(), String> {
 
 /// Removes the folder of an image, if there is one.
 pub fn remove(folder: &Path) -> Result<(), String> {
-    // Remove the facts first: without them, nobody uses the remaining files.
+    // First remove `image.json`, which marks the image as complete. Without that file, nobody uses
+    // the remaining files.
     let _ = fs::remove_file(folder.join(FACTS));
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error.to_string()),

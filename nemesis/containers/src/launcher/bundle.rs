@@ -1,5 +1,6 @@
-//! The OCI bundle, which is the folder that the runtime gets: the container's root folder and its
-//! `config.json`. It is in memory, and only the launcher sees it.
+//! The OCI bundle, which is the folder that a container runtime such as runc gets: the container's
+//! root folder and its `config.json`. It is in memory. Only the *launcher*, the process that starts
+//! a node's container, sees it.
 
 use std::fs;
 use std::io;
@@ -44,9 +45,12 @@ impl Bundle {
             )
         };
 
-        // A membership change empties the disk.
+        // A membership change empties the node's data folder, including `LAYERS`, the folder with
+        // the upper layers of its overlays.
         let is_emptied = !launch.node.data.join(LAYERS).exists();
         disks::create_missing_storage(launch).map_err(failed)?;
+        // The harness leaves the note after it has changed the disk, as in a power loss. A mounted
+        // overlay does not notice such changes.
         if is_emptied || Note::DiskChanged.exists(&launch.node.data) {
             disks::renew_overlays(launch)?;
             Note::DiskChanged.remove(&launch.node.data);
@@ -58,15 +62,18 @@ impl Bundle {
             set_domain(domain).map_err(failed)?;
         }
 
+        // The libraries for faults, and the folders for Antithesis's SDKs.
         let harness = HarnessFiles::share(launch, &folder).map_err(failed)?;
         let mut mounts = write_own_files(launch, &folder).map_err(failed)?;
         mounts.extend(harness.mounts);
         let memory_limit = launch.service.process.memory_limit;
         mounts.extend(cgroup_files::write(memory_limit, &folder.join("cgroup")).map_err(failed)?);
 
+        // The first mount of a launch is its root folder.
         let root = source_of(launch, 0, &folder)?;
         for (index, own) in launch.mounts.iter().enumerate().skip(1) {
             mounts.push(match &own.storage {
+                // Such a file is already in the root folder, so it needs no mount.
                 Storage::InRoot { .. } => continue,
                 Storage::Memory(options) => memory(&own.target, options),
                 _ => bind(
@@ -87,6 +94,7 @@ impl Bundle {
 /// Enters a new mount namespace, and mounts a tmpfs at `folder`.
 fn enter_own_mounts(folder: &Path) -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
+    // Keep the mounts that follow from spreading to the harness's namespace.
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
     protect_cgroups();
 
@@ -102,7 +110,7 @@ fn enter_own_mounts(folder: &Path) -> io::Result<()> {
 }
 
 /// Makes the cgroup mounts read-only. runc creates cgroups wherever it can, and does without them
-/// where it cannot.
+/// where it cannot. A cgroup would remain on the host after a SIGKILL.
 fn protect_cgroups() {
     let table = fs::read_to_string("/proc/self/mounts").unwrap_or_default();
     let is_cgroup =
@@ -162,8 +170,9 @@ fn source_of(launch: &Launch, index: usize, bundle: &Path) -> Result<PathBuf, St
     }
 }
 
-/// Writes the files that Docker gives every container, and the table for faults on its disk. Returns
-/// their mounts.
+/// Writes the files that Docker gives every container, and returns their mounts. Also writes the
+/// table of mounts, by which disk faults translate a path in the container to one in the node's
+/// data folder.
 fn write_own_files(launch: &Launch, bundle: &Path) -> io::Result<Vec<Json>> {
     let table = container::write_table(&disk_mounts(launch));
     fs::write(below(bundle, Path::new(container::TABLE)), table)?;

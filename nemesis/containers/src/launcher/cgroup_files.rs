@@ -45,9 +45,11 @@ pub fn write(limit: Option<u64>, folder: &Path) -> io::Result<Vec<Json>> {
     }
 
     let mut mounts = Vec::new();
+    // A program needs the entries of the host's cgroups in the mount table only to find a limit.
     if limit.is_some() {
         mounts.push(json!({"destination": CGROUPS, "type": "bind", "source": CGROUPS, "options": ["rbind"]}));
     }
+    // With `true`, the mount is read-only.
     mounts.push(bind(folder, target, true));
     Ok(mounts)
 }
@@ -58,6 +60,8 @@ fn find_cgroup<'a>(memberships: &'a str, controller: &str) -> Option<&'a str> {
     let mut rows = memberships
         .lines()
         .filter_map(|line| line.split_once(':')?.1.split_once(':'));
+    // A cgroup outside this cgroup namespace has `..` in its path, which would lead out of the
+    // folder of files.
     let (_, path) = rows.find(|(name, path)| *name == controller && !path.contains(".."))?;
     Some(path)
 }

@@ -1,5 +1,6 @@
-//! The short-lived process that represents a probe or a command in a container. It sends a request
-//! to the node's launcher, and relays the output and the exit code.
+//! The short-lived process that the harness runs in place of a probe or a command in a container.
+//! It sends a request to the node's *launcher*, the process that has started the container, and
+//! relays the output and the exit code.
 
 use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
@@ -32,6 +33,7 @@ pub fn execute(folder: &Path, command: &[&str]) -> Result<u8, String> {
         folder.file_name().unwrap_or_default().display()
     ));
     let mut folders = [folder, &first_node].into_iter();
+    // Only a node with a container has the folder `SCRATCH`, which holds the files of its launcher.
     let Some(folder) = folders.find(|it| it.join(SCRATCH).is_dir()) else {
         let name = folder.file_name().unwrap_or_default();
         return Err(format!("{} is no container of this run", name.display()));
@@ -39,6 +41,7 @@ pub fn execute(folder: &Path, command: &[&str]) -> Result<u8, String> {
 
     let request = Request::Execute {
         command: command.iter().map(|word| word.to_string()).collect(),
+        // The environment variables that tell Antithesis's SDKs where to write their output.
         variables: sdk_variables(),
     };
     Ok(ask(folder, &request).unwrap_or_else(|_| {

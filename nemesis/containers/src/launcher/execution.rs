@@ -1,7 +1,9 @@
 //! Runs a command in a container, with the user and the variables of its first process.
 //!
-//! The runtime detaches the command, and the launcher adopts it. So the launcher gets its true wait
-//! status, and does not wait for a daemon that the command started and that still holds its output.
+//! The *launcher* is the process that has started the container, by means of an OCI *runtime* such
+//! as runc. The runtime starts the command and exits, and the launcher becomes the parent of the
+//! orphan. So the launcher gets the command's true wait status, and does not wait for a daemon that
+//! the command started and that still holds its output.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -92,6 +94,7 @@ impl Execution<'_> {
     fn wait(&mut self, pid: Pid, began: Instant, output: &mut PipeReader) -> WaitStatus {
         loop {
             self.pass_output(output, POLL_INTERVAL_MS);
+            // `began` excludes an earlier process with the same id.
             if let Some(status) = self.container.status_of(pid, began) {
                 return status;
             }
@@ -145,7 +148,8 @@ fn describe_process(
     let mut process = container.bundle.process.clone();
     process["args"] = json!(command);
 
-    // Give a test its own SDK variables. Otherwise its assertions would count for the node.
+    // Give a test its own variables for Antithesis's SDKs, if the container has the folder that
+    // they name. Otherwise the test's assertions would count for the node.
     if harness_files::can_take(&container.launch, &variables)
         && let Some(list) = process["env"].as_array_mut()
     {

@@ -37,11 +37,13 @@ pub struct HarnessFiles {
 
 impl HarnessFiles {
     /// Returns the mounts and variables that pass on to the container what the harness gave to the
-    /// launcher.
+    /// *launcher*, the process that starts the container. `bundle` is the folder that the container
+    /// runtime gets.
     pub fn share(launch: &Launch, bundle: &Path) -> io::Result<HarnessFiles> {
         let own = below(bundle, Path::new(FOLDER));
         fs::create_dir_all(&own)?;
         let mut files = HarnessFiles {
+            // With `false`, here and below, a mount is writable.
             mounts: vec![bind(&own, Path::new(FOLDER), false)],
             environment: translate(launch, sdk_variables())?,
         };
@@ -52,6 +54,8 @@ impl HarnessFiles {
         for folder in folders.iter().filter(|folder| folder.is_dir()) {
             files.add_mount(launch, folder, false);
         }
+        // An image with Antithesis's test templates has tests that run in the container, and write
+        // their output to this folder.
         if launch.service.image.templates().is_some() {
             fs::create_dir_all(launch.run.join(TESTS))?;
             files.add_mount(launch, &launch.run.join(TESTS), false);
@@ -105,6 +109,7 @@ impl HarnessFiles {
             options + "verify_asan_link_order=0",
         );
 
+        // The page is a shared file from which the library reads the shift of the node's clock.
         if let Some(page) = env::var_os(CLOCK).map(PathBuf::from) {
             set_mode(&page, 0o666)?;
             let inside = self.add_mount(launch, &page, false);
@@ -162,7 +167,8 @@ pub fn translate(
         let path = Path::new(&value);
         if path.starts_with(&launch.run) && path.is_dir() {
             set_mode(path, OPEN_FOLDER)?;
-            // The harness opens the files that it puts there later.
+            // The file may not exist yet. The harness sets the permissions of the files that it
+            // puts there later.
             let _ = set_mode(&path.join(antithesis::FILE), 0o666);
         }
         translated.extend(inside_path(launch, path).map(|inside| (name, inside)));
@@ -170,7 +176,8 @@ pub fn translate(
     Ok(translated)
 }
 
-/// Returns whether the container has the folder that these variables name, which is that of a test.
+/// Returns whether a command in the container can use these SDK variables. They must name the
+/// output folder of a test, and the container must have that folder.
 pub fn can_take(launch: &Launch, variables: &BTreeMap<String, String>) -> bool {
     let is_of_test = variables
         .values()

@@ -18,8 +18,8 @@ use crate::stack::{HealthTimes, Readiness};
 /// connect ends sooner.
 const STAY_UP: Duration = Duration::from_secs(1);
 
-/// The time after which, at the first start, a port counts that neither the file nor the image
-/// names. A server may open a port for its metrics before its main one.
+/// The time after which, at the first start, a port counts that neither the Compose file nor the
+/// image names. A server may open a port for its metrics before its main one.
 const OTHER_PORT_WAIT: Duration = Duration::from_secs(8);
 
 /// The minimum pause after a failed health check. The harness asks far more often, and a check
@@ -35,15 +35,22 @@ pub struct ReadinessCheck {
 }
 
 impl ReadinessCheck {
-    /// Checks whether the container is ready. The error says why it is not.
+    /// Checks whether the container is ready. The error says why it is not. `client` is the
+    /// connection of the process that asks; if it closes, a running health check is killed.
     pub fn run(&self, container: &Container, client: &UnixStream) -> Result<(), String> {
         let launch = &*container.launch;
         let data = &launch.node.data;
+        // This process shares its network namespace with the container, so these are the
+        // container's ports.
         let open = listening_ports(std::process::id());
         if has_own_port(launch, &open) {
             Note::Listened.write(data, "");
         }
 
+        // The launcher writes `Repeats` for a *repeating job*: a container that soon exits with 0,
+        // and that `restart: always` starts again. The harness writes `NeverReady` when it gives up
+        // waiting for a container.
+        //
         // A repeating job counts as ready only if no port or health check is expected of it. A
         // server, too, may exit with 0 once, after it has created its files.
         let needs_no_sign = matches!(launch.service.readiness, Readiness::MayListen(_))
@@ -65,6 +72,7 @@ impl ReadinessCheck {
             Ok(()) => {
                 Note::Healthy.write(data, "");
                 Note::NeverReady.remove(data);
+                // A healthy container that listens is a server, whichever port it uses.
                 if !open.is_empty() {
                     Note::Listened.write(data, "");
                 }
@@ -172,7 +180,8 @@ fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
     }
 
     // Without an expected port, count as ready after a wait: a configuration can move a server to
-    // another port, and a worker has none.
+    // another port, and a worker has none. `is_known` is true if the container has already counted
+    // as ready that way.
     let is_known = Note::WithoutPort.exists(&node.data);
     let wait = match service.readiness {
         _ if Note::NeverReady.exists(&node.data) => STAY_UP,
@@ -181,6 +190,7 @@ fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
         Readiness::MayListen(wait) if open.is_empty() => wait,
         _ => OTHER_PORT_WAIT,
     };
+    // A container that has listened before is a server, so it is not ready until it listens again.
     if container.began.elapsed() >= wait && !Note::Listened.exists(&node.data) {
         Note::WithoutPort.write(&node.data, "");
         return Ok(());

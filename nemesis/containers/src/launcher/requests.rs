@@ -1,5 +1,5 @@
-//! The launcher's server, which runs probes and commands in the container for the processes of
-//! [`client`](super::client).
+//! The server in the *launcher*, which is the process that has started a node's container. It runs
+//! probes and commands in the container for the processes of [`client`](super::client).
 //!
 //! A client sends one line of JSON, and gets a [`Reply`] for each piece of output and one for the
 //! exit code. If the container ends first, the exit code is missing.

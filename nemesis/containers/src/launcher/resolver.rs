@@ -59,6 +59,8 @@ fn reply_to(query: &[u8], names: &NameTable) -> Option<Vec<u8>> {
     let record = |data| ResourceRecord::new(question.qname.clone(), CLASS::IN, TTL, data);
 
     if let Some(addresses) = names.addresses.get(&name) {
+        // Nodes have only IPv4 addresses. For other types, an empty reply says that the name exists
+        // but has no such record.
         if question.qtype == QTYPE::TYPE(TYPE::A) {
             let first = usize::from(query.id()) % addresses.len();
             let rotated = addresses

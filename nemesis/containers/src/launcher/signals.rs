@@ -1,4 +1,5 @@
-//! The signals of a launcher. They are blocked, and its main thread waits for them.
+//! The signals of a *launcher*, the process that starts a node's container. They are blocked, and
+//! its main thread waits for them.
 
 use std::fs;
 use std::os::unix::process::CommandExt;

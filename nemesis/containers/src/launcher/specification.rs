@@ -92,7 +92,9 @@ pub fn process(
         arguments.splice(..0, [INIT.to_owned(), "--".to_owned()]);
     }
 
-    // Only ambient capabilities survive the start of a program by an ordinary user.
+    // Only ambient capabilities survive the start of a program by an ordinary user. A container
+    // with the user's own id needs some to write to the user's files, which belong to root in the
+    // user namespace.
     let ambient = own_user::capabilities(launch, user.id);
     let all = Vec::from_iter(
         own.capabilities
@@ -154,7 +156,8 @@ pub fn container(launch: &Launch, root: &Path, process: &Json, own_mounts: Vec<J
     );
     mounts.extend(own_mounts);
 
-    // The launcher sets the network sysctls itself.
+    // The runtime refuses network sysctls, because the network namespace is the node's. So this
+    // process has already set them itself.
     let mut sysctls = own.sysctls.clone();
     sysctls.retain(|name, _| !name.starts_with("net."));
 

@@ -1,4 +1,8 @@
 //! The files that tests on the host see in place of the sources of bind mounts.
+//!
+//! Containers never change the user's folders: their writes go to an overlay or a copy in the
+//! folder of the run. A user's test that reads such a folder must therefore see the containers'
+//! version of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -28,12 +32,16 @@ impl HostView {
         run.join(SHARED).join(SHARED_MOUNTS).join("view.json")
     }
 
+    /// Adds the mounts of the container that `launch` describes.
     fn add_container(&mut self, launch: &Launch) {
+        // `LAYERS` is the folder with the upper layers of overlays, which hold the changed files.
         self.hidden.insert(launch.node.data.join(LAYERS));
 
         // The first mount of a launch is its root folder.
         let mut bound: Vec<&Path> = Vec::new();
         for (mount, placed) in launch.service.mounts.iter().zip(&launch.mounts[1..]) {
+            // Skip storage that the harness cannot see: a tmpfs, or an overlay that is mounted only
+            // for its container.
             let Some(place) = placed.storage.shown_at() else {
                 continue;
             };
@@ -76,6 +84,7 @@ impl RunLayout {
             return;
         };
         let shared = run.join(SHARED);
+        // `SHARED_MOUNTS` is the folder in which the harness mounts the shared overlays.
         view.hidden
             .extend([LAYERS, SHARED_MOUNTS].map(|name| shared.join(name)));
         for launch in &self.launches {
