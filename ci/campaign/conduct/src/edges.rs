@@ -21,8 +21,8 @@ use tribunal_terminal::output::joined;
 
 use super::Conductor;
 
-/// The time for which clients work before the edges are read, if the run has no phase of pressure.
-/// Many programs connect only when a request needs it.
+/// The time for which clients work before the edges are read, unless the run begins with a burst of
+/// contention (`--pressure`). Many programs connect only when a request needs it.
 const WARM_UP: Duration = Duration::from_secs(1);
 
 /// The interval between samples. The judge cares only about pauses of seconds.
@@ -75,6 +75,8 @@ impl Conductor<'_> {
         }
 
         let calls = self.running.live.links.observed_calls().into_iter();
+        // The plan gives disk faults only to services with files, and no faults to services that
+        // have already finished.
         self.plan = self.plan.with_observed(ObservedStart {
             calls: calls.map(|it| (it.link.from, it.link.to)).collect(),
             times: self.running.start_times.clone(),

@@ -1,8 +1,12 @@
-//! Extends a wait for reads if an overloaded host has taken time from it.
+//! Extends a wait for reads if an overloaded host has taken time from it. After the heal, a run
+//! repeats its reads until they are right or a limit passes. Those loops ask `ExtraTime` before
+//! they give up.
 //!
 //! A busy host explains a system that is slow, but not one that makes no progress. So the wait
 //! continues after its limit. If the nodes then get the time that they need, respond promptly, and
 //! change nothing, the host is no excuse. All timers of the system have had their limit by then.
+//!
+//! A *look* is one repetition of the reads.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,16 +16,18 @@ use tokio::time::Instant;
 use tribunal_plan::deadlines::Deadlines;
 use tribunal_record::machine::MachineLog;
 
-/// The longest time for one round of reads that counts as prompt. If the reads take longer, the
-/// messages between the nodes may be just as slow.
+/// The longest time for one look that counts as prompt. If the reads take longer, the messages
+/// between the nodes may be just as slow.
 const PROMPT_READS: Duration = Duration::from_secs(1);
 
 pub struct ExtraTime<'a> {
+    /// The samples of the host's load.
     machine: &'a Mutex<MachineLog>,
     deadlines: Deadlines,
-    /// The end of the last round of reads that was slow, or showed a change.
+    /// The end of the last look that was slow, or showed a change.
     still_since: Instant,
-    /// True if the nodes have had enough time after the limit, so that the host is no excuse.
+    /// True if the nodes have had enough time after the limit to make up for the lost time, so that
+    /// the host is no excuse.
     pub is_made_up: bool,
 }
 
@@ -35,8 +41,8 @@ impl<'a> ExtraTime<'a> {
         }
     }
 
-    /// Notes a round of reads that has just ended. `is_unchanged` needs a response from every node
-    /// that serves.
+    /// Notes a look that has just ended. Pass `is_unchanged` only if every node that serves has
+    /// responded, and no response shows progress.
     pub fn note_look(&mut self, took: Duration, is_unchanged: bool) {
         if !is_unchanged || took > PROMPT_READS {
             self.still_since = Instant::now();
@@ -51,12 +57,14 @@ impl<'a> ExtraTime<'a> {
             return false;
         }
 
+        // The time that the nodes must get after the limit, without any change: 10 s by default.
         let needed = self.deadlines.overtime();
         let standstill = planned.end.max(self.still_since)..now;
         self.is_made_up = machine.time_given(&in_log(standstill)) >= needed;
 
-        // Extend only if the host, at its rate so far, can give the needed time within `extra_max`.
-        // Otherwise the verdict stays unknown.
+        // The extension lasts at most `extra_max`: as long as the planned wait, or the general
+        // deadline (30 s by default) if that is longer. Extend only if the host, at its rate so
+        // far, can give the needed time within it. Otherwise the verdict stays unknown.
         let length = planned.end - planned.start;
         let extra_max = length.max(self.deadlines.service());
         let given = machine.time_given(&in_log(planned.clone()));

@@ -3,6 +3,9 @@
 //!
 //! A node may refuse all reads because it is a standby, or refuse those of other shards. Every read
 //! needs a response from some node.
+//!
+//! The *recovery rule* watches these reads too. It demands that a node serves again within a limit,
+//! and calls a miss of that limit a *lapse*.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -84,7 +87,9 @@ struct NodeAnswers {
 struct ReadLimits {
     /// The time for which a node may respond to no read at all.
     silence: Duration,
-    /// The time until which a read is repeated if the system has not come to rest.
+    /// The time until which a read is repeated if the system has not come to rest, which means that
+    /// background work is still changing the response. An example is a counter that lacks some
+    /// updates.
     rests_by: Instant,
     /// The time until which a read is repeated if it lacks an acknowledged write.
     catches_up_by: Instant,
@@ -99,6 +104,7 @@ impl ReadLimits {
         ReadLimits {
             silence,
             rests_by: now + settles,
+            // `promised_settle` is the time for which the manifest lets reads lag.
             catches_up_by: now + CATCH_UP_TIME.max(run.promised_settle),
             readers: READERS,
             is_final: true,
@@ -172,6 +178,8 @@ pub async fn read_between_rounds(
     reads: &[Invocation],
 ) -> anyhow::Result<bool> {
     let mut nodes = Vec::from_iter(0..run.client_plans().len());
+    // Leave out nodes that have never responded outside a fault. The recovery rule expects no
+    // response from them either.
     nodes.retain(|index| run.recovery().has_answered_probe(run.plans[*index].node));
 
     let readers = match run.system.described_in() {
@@ -186,7 +194,8 @@ pub async fn read_between_rounds(
         is_final: false,
     };
     let missed = read_through(run, reads, &nodes, limits).await?;
-    // Refusals are acceptable, as long as at least one node has served its reads.
+    // Refusals are acceptable, as long as at least one node has served its reads. `max(1)` makes
+    // the result true if there was no node to ask.
     Ok(missed.iter().all(|it| it.refused) && missed.len() < nodes.len().max(1))
 }
 
@@ -303,6 +312,7 @@ impl FinalReader {
                 return Ok(None);
             }
             // Between rounds, a possible follower may stop once other nodes have served everything.
+            // It need not try all its reads if it has not served a single one.
             let is_done_here = untried == 0 || self.answers.lock().count == 0;
             if is_done_here && self.may_leave_reads() && self.board.lock().unread.is_empty() {
                 return Ok(None);
@@ -452,6 +462,9 @@ impl FinalReader {
     /// gets a few more timeouts, so that the recovery rule counts it.
     fn has_asked_enough(&self, silence: Duration, is_refused: bool) -> bool {
         let (rule, mut limit) = (self.run.recovery(), self.limits.silence);
+        // The rule expects a response from a node that has responded before and does not refuse.
+        // Give such a node further timeouts if this wait is meant to outlast the rule's limit, and
+        // the rule has found no lapse yet.
         let is_owed = !is_refused && rule.has_answered_probe(self.run.plans[self.index].node);
         if is_owed && limit > rule.limit() && rule.lapse().is_none() {
             limit += TIMEOUTS_MAX * self.run.options.timeout;
@@ -469,6 +482,7 @@ impl FinalReader {
     fn may_be_standby(&self) -> bool {
         let is_declared = self.run.has_standbys && self.answers.lock().count == 0;
         let followers = self.run.meter().last_responses.followers();
+        // True if every node but one is a follower, which rightly sends its clients to the leader.
         let has_only_followers = followers.len() + 1 == self.run.client_plans().len();
         (is_declared || has_only_followers) && self.board.lock().has_whole_node
     }

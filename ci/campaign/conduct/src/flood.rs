@@ -13,8 +13,9 @@ use tribunal_report::files::JOURNAL;
 /// The interval between checks. A flood adds about a megabyte to the run's folder in this time.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Waits until a node reports a flood, and describes it. Only nodes whose messages are lines can
-/// report one.
+/// Waits until a node reports a flood, and describes it. Only nodes that send each message as a
+/// line of text can report one. The wrapper that runs a Maelstrom program does so by writing
+/// `FLOOD_FILE`.
 pub fn await_flood(
     system: &SystemPlan,
     folder: &RunFolder,

@@ -12,8 +12,9 @@ use crate::overtime::RunningLoad;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
-/// Returns a follower that applies no entries. A broken node refuses clients just as a follower
-/// does, so only its log gives it away.
+/// Returns a follower that applies no entries. A node counts as a follower if it refuses clients in
+/// a cluster where only the leader serves. A broken node refuses clients too, so only its log gives
+/// it away.
 pub async fn find_idle_follower(load: RunningLoad<'_>) -> Option<Symptom> {
     let run = load.run();
     let followers = run.meter().last_responses.followers();
@@ -34,7 +35,8 @@ async fn is_left_behind(gap: impl Fn() -> u64, limit: Duration) -> bool {
     let mut last = first;
     while Instant::now() < deadline {
         let current = gap();
-        // A gap that is small, or has shrunk, shows that the node follows.
+        // A gap that has shrunk shows that the node follows. So does a gap below `GAP_MIN`, because
+        // a follower learns of a few entries only with the next heartbeat.
         if current < last.max(GAP_MIN) {
             return false;
         }

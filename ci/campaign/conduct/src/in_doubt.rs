@@ -68,6 +68,8 @@ async fn find_open(cluster: &LiveCluster) -> OpenTxns {
             doubt.coordinator = node_name(*coordinator);
             doubt.nodes.insert(node.clone());
         }
+        // A participant is in doubt until it hears the decision. `undecided` counts the
+        // transactions that this node coordinates and has not decided yet.
         if known.undecided > 0 {
             open.undecided.insert(node, known.undecided);
         }

@@ -4,8 +4,9 @@
 //!   no job runs within the limit ── final reads ── one more job ── final reads
 //! ```
 //!
-//! The first final reads make the waiting jobs overdue. The new job lets the checker tell a lost job from
-//! a stalled one, and both from stalled workers.
+//! A *final* read tells the checker that a job has had all its time, so a job that has not run by
+//! then is overdue. The new job lets the checker tell a lost job from a stalled one, and both from
+//! stalled workers.
 
 use std::time::Duration;
 
@@ -30,8 +31,9 @@ const RECONNECT_TIME: Duration = Duration::from_secs(5);
 
 pub struct JobWatch<'a> {
     run: &'a RunState,
-    /// The time in which a new job must run, and that for one that a fault has left behind.
+    /// The time in which a new job must run.
     limit: Duration,
+    /// The time in which a job that a fault has left behind must run.
     settle: Duration,
     /// The position of the node that it asks. After an error, it asks the next one.
     index: usize,
@@ -43,7 +45,9 @@ pub struct JobWatch<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Done,
+    /// Jobs were still running when the wait had taken `BACKLOG_FACTOR` times its limit.
     Slow,
+    /// No job ran for the whole limit.
     Stopped,
 }
 
@@ -95,6 +99,8 @@ impl<'a> JobWatch<'a> {
         let has_new_run = |jobs: &Jobs| jobs.last_done() > before;
 
         let mut progress = Progress::Stopped;
+        // A worker that is reconnecting may miss the first job. So wait only briefly for that job,
+        // and give the whole limit to a second one.
         for limit in [RECONNECT_TIME.min(self.limit), self.limit] {
             if progress == Progress::Stopped {
                 if !self.submit().await? {
@@ -152,6 +158,7 @@ impl<'a> JobWatch<'a> {
     /// A queue may deliver old jobs in batches, as Celery does. A batch of mere repeats is progress too.
     async fn await_redelivery(&mut self) -> anyhow::Result<Progress> {
         let mut repeats = self.count_repeats().await?;
+        // Repeat the wait while the number of repeats grows, but only a few times.
         for _ in 0..BACKLOG_FACTOR {
             let progress = self.await_all(self.settle).await?;
             if progress != Progress::Stopped {
@@ -197,6 +204,7 @@ impl<'a> JobWatch<'a> {
 
     /// Only these reads are final. A job that a client submits later has not had its time.
     async fn read_finally(&mut self) -> anyhow::Result<()> {
+        // While this flag is set, reads are recorded as final.
         self.run.set_settle_time_up(true);
         self.read_pending().await?;
         self.run.set_settle_time_up(false);
@@ -276,6 +284,7 @@ impl<'a> JobWatch<'a> {
             .run
             .perform(*process, client.as_mut(), invocation)
             .await?;
+        // The `0` is the number of a worker, which this workload ignores.
         self.run.workload().observe(0, invocation, &completion);
 
         match completion {

@@ -34,9 +34,13 @@ const SLOW_PROBE: Duration = Duration::from_millis(900);
 /// The leaderships and roles that the polls have shown so far.
 #[derive(Clone, Default)]
 pub struct RoleLog {
+    /// The time in which each node led in each epoch.
     pub leaders: Vec<Leadership>,
+    /// The periods in which all probes of a node had the same result. Unlike `leaders`, these also
+    /// show when a node was certainly not leading.
     pub roles: Vec<ProbedRole>,
-    /// The nodes whose role comes only from their logs, or from nowhere.
+    /// The nodes whose role comes only from their logs, or from nowhere. `roles` leaves them out,
+    /// because it holds only the results of probes.
     unasked: Vec<Node>,
     /// For each node, the position in `roles` that its next probe may extend, and its epoch if it
     /// leads.
@@ -144,8 +148,9 @@ fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u
     let (node, at_ms) = (node_name(node), at.as_millis() as u64);
     let mut last = all.iter_mut().rfind(|it| it.node == node);
 
-    // Epoch 0 means unknown, and continues the open leadership. A probe may pass before the line
-    // with its term has been read, or after the term was forgotten.
+    // Epoch 0 means unknown, and continues the open leadership. A probe may pass before the log
+    // line with its term has been read. The harness also forgets a node's term when the node steps
+    // down.
     if let (Some(last), Some((epoch, _))) = (&mut last, leads)
         && last.until_ms.is_none()
         && last.epoch.min(epoch) == 0

@@ -1,4 +1,5 @@
-//! The third step of a run: takes a cluster through its phases, and returns the record.
+//! Takes a cluster through the phases of a run, and returns the record. This is the third of four
+//! steps: plan, start the cluster, conduct, judge.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
@@ -7,6 +8,9 @@
 //!                         │                                                                ▲
 //!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
+//!
+//! *Pressure* is a burst of contention without faults. In a *flood*, the nodes send each other
+//! messages without end.
 //!
 //! This crate decides no verdict, and [`LiveCheck`] is its only way to a checker. An error is a
 //! mistake of the harness or of the user, and says nothing about the system.
@@ -95,12 +99,17 @@ pub struct Conductor<'a> {
     folder: &'a RunFolder,
     live_check: &'a dyn LiveCheck,
     tests: Option<Arc<OwnTests>>,
+    /// The observations so far, from which the verdict is decided.
     course: Course,
     nemesis: Option<Nemesis>,
+    /// Polls the nodes for prepared transactions whose outcome they do not know.
     in_doubt: Option<NodePoller<DoubtTracker>>,
     leaders: Option<NodePoller<RoleLog>>,
+    /// Polls the number of requests that each node has executed.
     shares: Option<SharePoller>,
+    /// Samples the times at which nodes send data to each other.
     calls: CallWatch,
+    /// Samples the load of the host.
     machine: MachineWatch,
     recovery_watch: JoinSet<()>,
     /// The cluster. This field comes last, so that it is dropped after everything that uses the
@@ -150,10 +159,13 @@ impl<'a> Conductor<'a> {
             () = interrupt.wait() => false,
         };
         if serves {
+            // Calls are needed only to judge the connections between named services.
             if self.plan.system.info.stack().is_some() {
                 self.calls.start(&self.running.live);
             }
-            // A cluster may need far longer to serve than its nodes need to be ready.
+            // A cluster may need far longer to serve than its nodes need to be ready. So a plain
+            // cluster counts the time until it served as its start time. With containers or several
+            // services, each service keeps its own time.
             if !self.plan.system.info.is_composed() {
                 let start = self.running.began.elapsed();
                 self.running.start_times = [(self.plan.system.name().to_owned(), start)].into();
@@ -167,7 +179,8 @@ impl<'a> Conductor<'a> {
         if serves && !interrupt.is_set() {
             // Faults on other machines would outlast the harness, so their heal is never abandoned.
             let is_local = !self.plan.system.info.is_remote();
-            // Only a local run gives up on the load when the interrupt is overdue.
+            // `overdue` completes if the load has not wound down some time after the deadline of
+            // `--for`. Only a local run then gives up on the load.
             let overdue = interrupt.overdue();
             tokio::select! {
                 done = self.run_load(interrupt) => done?,
@@ -225,6 +238,7 @@ impl<'a> Conductor<'a> {
 
         let mut course = self.course;
         course.exits.extend(self.running.take_exits());
+        // Find the transactions that stayed in doubt for long while their coordinator was away.
         let blocked_after = self.plan.system.blocked_after();
         course.blocked = self
             .in_doubt
@@ -261,15 +275,15 @@ impl<'a> Conductor<'a> {
         (record, self.running)
     }
 
-    /// Aborts the readers that are still running after Ctrl-C. Records a lapse in service that came
-    /// after the rounds.
+    /// Aborts the readers that are still running after Ctrl-C. Records a *lapse* that came after
+    /// the rounds: a kind of operation that failed for longer than the recovery limit.
     fn end_clients(&mut self) {
         let run = &self.running.live.run;
         run.side_clients.lock().abort_all();
         self.recovery_watch.abort_all();
 
-        // Record the lapse only if no fault excuses it, and no earlier lapse or stuck step is on
-        // record.
+        // Record the lapse only if no fault excuses it. An earlier lapse, or a cluster that did not
+        // serve after the heal (`stuck`), takes precedence.
         if let Some(lapse) = run.recovery().take_lapse()
             && !lapse.is_under_fault
             && self.course.lapse().is_none()
@@ -297,6 +311,8 @@ impl<'a> Conductor<'a> {
     /// Runs the user's tests and the maintenance commands once, before any fault. A failure at this
     /// stage says nothing about faults.
     async fn try_without_faults(&mut self) -> anyhow::Result<()> {
+        // Before any fault, let containers that only do one job finish. Only an exit tells such a
+        // container from a worker.
         if !self.schedule.faults.is_empty() {
             side_services::await_jobs(&self.running.live).await;
         }

@@ -1,4 +1,5 @@
-//! Runs the load, in which clients and faults run at the same time, and then the heal.
+//! Runs the load, in which clients and faults run at the same time, and then the heal. The
+//! observations go into the run's `Course`, from which the verdict is decided.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -34,7 +35,7 @@ const PACE_STREAM: u64 = 0x7061_6365;
 /// The tasks that work on the cluster during the load.
 struct LoadTasks {
     workers: Workers,
-    /// The user's tests.
+    /// The tasks that execute the user's tests. Antithesis calls such test commands drivers.
     drivers: JoinSet<anyhow::Result<()>>,
     nemesis: Nemesis,
     /// The errors from recording the notices of the nemesis.
@@ -48,6 +49,7 @@ enum LoadEnd {
     Violation,
     Stopped,
     Interrupted,
+    /// The nodes send each other messages without end. The text describes the evidence.
     Flood(String),
 }
 
@@ -68,11 +70,14 @@ impl Conductor<'_> {
     pub(super) async fn run_load(&mut self, interrupt: &mut Interrupt) -> anyhow::Result<()> {
         let live = Arc::clone(&self.running.live);
         self.leaders = leaders::spawn_poller(&live).await;
+        // Count each node's share of the requests.
         self.shares = SharePoller::spawn(&live.run).await;
+        // Run a burst of contention without faults, if the plan has one.
         tokio::select! {
             applied = pressure::apply(&self.plan, &live.run, self.live_check) => applied?,
             () = interrupt.wait() => {}
         }
+        // Generate the schedule again, from the connections and start times that were observed.
         tokio::select! {
             adapted = self.adapt_to_start() => adapted?,
             () = interrupt.wait() => {}
@@ -86,6 +91,7 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Heal);
         self.heal(&mut tasks, interrupt).await?;
+        // Wait for open writes that tested whether every shard serves.
         shard_writes::finish(&live.run).await?;
         (self.schedule, self.course.rounds) = journal.finish(&tasks.nemesis, self.folder)?;
 
@@ -93,6 +99,7 @@ impl Conductor<'_> {
             return Err(error);
         }
         self.course.faults = tasks.nemesis.reports();
+        // The essentials are a crash and the promised failovers, which every run must reach.
         self.course.missed_essentials = tally.find_missed_essentials(&self.plan);
         self.course.scenarios = tally.into_reports(&self.plan, &self.course);
         Ok(())
@@ -102,8 +109,9 @@ impl Conductor<'_> {
     pub(super) fn spawn_workers(&self) -> Workers {
         let (live, load) = (&self.running.live, &self.plan.load);
 
-        // Wait for the full timeout with locks, because a client that gets a lock late must still
-        // be there to release it.
+        // `patience` is the time after which a new client takes over from a waiting one. With
+        // locks, wait for the full timeout, because a client that gets a lock late must still be
+        // there to release it.
         let patience = match load.workload.object {
             ObjectKind::Locks => load.timeout.0,
             _ => load.patience.0,
@@ -181,14 +189,16 @@ impl Conductor<'_> {
             () = run.await_own_failure() => LoadEnd::Stopped,
             () = interrupt.wait() => LoadEnd::Interrupted,
             Err(error) = join_all(&mut tasks.drivers) => {
-                // A test that fails before the first fault is not to blame if the system has failed.
+                // A test that fails before the first fault returns a usage error, which blames the
+                // user's set-up. That blame is wrong if the system itself has failed.
                 if !is_usage(&error) || exits.is_empty() && !run.outputs.has_violation() {
                     return Err(error);
                 }
                 LoadEnd::Stopped
             }
 
-            // These events are failures of the harness.
+            // These events are failures of the harness. `damage_reads` reads old data at nodes that
+            // have restarted with damaged files, and returns only with an error.
             error = live.damage_reads.run_during_load(run) => return Err(error),
             error = tasks.workers.await_failure() => return Err(error),
             Some(error) = tasks.errors.recv() => return Err(error),
@@ -198,6 +208,8 @@ impl Conductor<'_> {
         tasks.workers.stop();
         drop(rounds);
 
+        // A breakdown is a system that did not work again after a round. The uptime shows whether a
+        // load tested enough, and is left out if a failure ended the load.
         let has_failed = course.has_failed_round || course.breakdown.is_some();
         if matches!(end, LoadEnd::AfterRounds | LoadEnd::Interrupted) && !has_failed {
             course.uptime = supply.uptime.take().or_else(|| Some(load.uptime()));
@@ -247,6 +259,7 @@ impl Conductor<'_> {
         // After a crash, do not wait, because a test may wait for the crashed node until its time
         // limit.
         if !self.course.has_ended_early() && self.running.exits.is_empty() {
+            // `false`: the run does not end early, so running tests may finish.
             tests.end_heal(false);
             tokio::select! {
                 ended = join_all(drivers) => return ended,
@@ -254,7 +267,8 @@ impl Conductor<'_> {
             }
         }
 
-        // The run has its result, so ignore errors about the tests' set-up.
+        // The run ends early (`true`), so kill the tests. It has its result, so ignore errors about
+        // the tests' set-up.
         tests.end_heal(true);
         while let Err(error) = join_all(drivers).await {
             if !is_usage(&error) {
@@ -289,6 +303,7 @@ async fn await_violation(
     if load.plan.checks.stop_on_invalid {
         return LoadEnd::Stopped;
     }
+    // A playlist is a given list of scripts. It is a test, which any violation fails.
     if load.plan.faults.playlist.is_some() {
         // After a wrong read, continue to the final reads, which show what kind of violation it is.
         return place.map_or(LoadEnd::Stopped, |_| LoadEnd::Violation);
@@ -319,6 +334,7 @@ pub(super) fn create_nemesis(
     let target: Arc<dyn Cluster> = Arc::<LiveCluster>::clone(cluster);
     let limits = nemesis_limits(&*run.system);
     let nemesis = Nemesis::with_limits(target, run.recorder.started(), sink, limits);
+    // A test command can ask for a quiet period in its output, which suspends the faults.
     run.outputs.control_faults(nemesis.gate());
     (nemesis, receiver)
 }
@@ -326,6 +342,8 @@ pub(super) fn create_nemesis(
 /// Returns time limits with which the nemesis waits as long as the system may take.
 fn nemesis_limits(system: &dyn System) -> Limits {
     let (default, patience) = (Limits::default(), system.patience());
+    // `all` limits the final heal of all faults. It grows with the time that a restart may take
+    // beyond the default.
     let mut limits = Limits {
         leader: patience.status + Duration::from_millis(500),
         ready: patience.restart,

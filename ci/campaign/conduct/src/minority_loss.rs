@@ -22,14 +22,17 @@ const RATE_MIN: f64 = 100.0;
 /// and a write. Waiting for a rare kind would take too long.
 const OPERATION_KINDS: usize = 2;
 
-/// Applies the recovery rule to the nodes that this fault has spared, while the fault lasts.
+/// Applies the recovery rule to the nodes that this fault has spared, while the fault lasts. The
+/// rule demands that each kind of operation works again within a limit, and calls a miss of that
+/// limit a *lapse*.
 pub async fn await_survivors(plan: &Plan, run: &Arc<RunState>, last: LastFault) -> MinorityLoss {
     let _burst = (plan.load.rate < RATE_MIN).then(|| run.gate.begin_burst());
     let began = run.now();
-    // Allow at least ten election timeouts.
+    // Allow at least ten election timeouts. `blocked_after` is two of them.
     let limit = plan.recovery_limit().max(5 * plan.system.blocked_after());
 
     let operations = run.meter().most_frequent(OPERATION_KINDS);
+    // With `may_refuse`, a remaining node may send its clients to another node.
     run.recovery().set_absence(Some(Absence {
         operations,
         away: last.nodes().to_vec(),
@@ -53,7 +56,8 @@ pub async fn await_survivors(plan: &Plan, run: &Arc<RunState>, last: LastFault) 
     }
 }
 
-/// Waits until every shard has accepted a write. At the limit, describes a key that has not.
+/// Waits until every shard, or part of the key space, has accepted a write. The load uses too few
+/// keys at a time to show that. At the limit, describes a key without a write.
 async fn await_shards(run: &Arc<RunState>, away: &[Node], limit: Duration) -> Option<String> {
     // If no write has ever worked, this fault is not to blame.
     if !run.recovery().has_served(&OperationKind::Write) {

@@ -1,5 +1,7 @@
 //! Runs the load of `tribunal up`. It lasts until the user ends it, and has the faults that the
-//! user asks for.
+//! user asks for. As in any run, the `Conductor` drives the phases and notes its observations in
+//! `course`. After the heal, it waits for the recovery (quiet), reads everything back, and compares
+//! the replicas (digests).
 //!
 //! ```text
 //!   start ── up ── heal ── quiet ── final reads ── digests ── stop
@@ -77,6 +79,7 @@ impl Conductor<'_> {
         run.progress.finish();
         announce(&tasks.session.outline())?;
 
+        // The ticker updates the progress line.
         let _ticker = self.plan.has_clients().then(|| spawn_ticker(&run));
         let taken = self.take_requests(socket, &mut tasks, interrupt).await;
 
@@ -95,6 +98,7 @@ impl Conductor<'_> {
         self.leaders = leaders::spawn_poller(&live).await;
 
         live.run.enter_phase(Phase::Load);
+        // Watch for transactions that stay prepared without a decision.
         self.in_doubt = in_doubt::spawn_poller(&live);
         let (nemesis, errors) = create_nemesis(&live);
         SessionTasks {
@@ -105,7 +109,8 @@ impl Conductor<'_> {
         }
     }
 
-    /// Serves requests until the user, a flood or a failure ends the run.
+    /// Serves requests until the user, a failure or a flood of messages between the nodes ends the
+    /// run.
     async fn take_requests(
         &mut self,
         socket: ControlSocket,
@@ -115,6 +120,8 @@ impl Conductor<'_> {
         let (live, session) = (Arc::clone(&self.running.live), Arc::clone(&tasks.session));
         let system = self.plan.system.clone();
         let flood = flood::await_flood(&system, self.folder);
+        // This future reads old data at nodes that restart with damaged files. It returns only with
+        // an error.
         let damage_reads = live.damage_reads.run_during_load(&live.run);
         tokio::pin!(flood, damage_reads);
 
@@ -142,6 +149,7 @@ impl Conductor<'_> {
                     return Ok(());
                 }
                 () = live.run.await_own_failure() => {
+                    // The user's own model or clients have made a mistake.
                     self.course.stopped = true;
                     return Ok(());
                 }
@@ -156,6 +164,7 @@ impl Conductor<'_> {
 
     async fn end_session(&mut self, mut tasks: SessionTasks) -> anyhow::Result<()> {
         let session = &tasks.session;
+        // Record the user's part in the run: the faults marked as optional, and the failed tests.
         self.course.orders = Some(session.orders());
         self.running.live.run.enter_phase(Phase::Heal);
 

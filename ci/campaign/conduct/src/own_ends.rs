@@ -16,7 +16,9 @@ use tribunal_terminal::units::HumanTime;
 /// that was set has expired. The pause then doubles, because each check replays the whole traces.
 const FIRST_PAUSE_TIMEOUTS: u32 = 3;
 
-/// Returns whether every property for the end has held within `limit`.
+/// Returns whether every property for the end has held within `limit`. Also false if the protocol
+/// has no such property. The judge checks the traces again in either case, and `true` only
+/// overrules a violation that it finds at the end.
 pub async fn await_ends(
     cluster: &LiveCluster,
     system: &SystemPlan,
@@ -51,6 +53,8 @@ pub async fn await_ends(
         let Ok(found) = found.context("a checker panicked")? else {
             return Ok(false);
         };
+        // A protocol may run as many independent instances. The end of one cannot be checked until
+        // every node has started it.
         let have_held =
             found.is_complete && found.violation.is_none() && !found.has_unstarted_instance;
         if have_held || is_last_look {

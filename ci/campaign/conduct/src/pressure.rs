@@ -33,13 +33,15 @@ pub async fn apply(
     let mut workers = Workers::spawn(run, &all, pace);
     tokio::select! {
         () = sleep(load.pressure.0) => {}
-        // After a failure, stop early. The load then ends the run at once.
+        // After a failure, stop early. The load then ends the run at once. A violation ends only a
+        // run that plays a given list of scripts, a playlist.
         () = run.await_own_failure() => {}
         _ = live_check.await_violation(), if plan.faults.playlist.is_some() => {}
     }
 
     workers.stop();
     workers.join().await?;
+    // The load has fewer workers than the burst. Tell the workload that the extra ones are gone.
     run.workload().dismiss_workers(load.concurrency.into());
     Ok(())
 }

@@ -40,7 +40,7 @@ struct Printer {
     file: PathBuf,
 }
 
-/// The hash of each node's state, or the reason why it has none.
+/// The result of one poll: the hash of each node's state, or the reason why it has none.
 type Round = BTreeMap<Node, Result<u64, String>>;
 
 /// Compares the nodes within each service, for a run that [`has_replicas`]. `patience` is how long
@@ -128,6 +128,8 @@ async fn await_equal_states(
         if still >= patience {
             return judge_still_states(printers, &round, still);
         }
+        // Give up only at a poll that shows a change, and the first poll has nothing to compare
+        // with. States that have stopped changing get their `patience` instead.
         if is_new && !last.is_empty() && began.elapsed() >= CHANGING_FACTOR * patience {
             return Digests::NotCompared(format!(
                 "the states of the replicas still differed and changed {} after the final reads; \
@@ -141,8 +143,8 @@ async fn await_equal_states(
     }
 }
 
-/// Returns whether all nodes have printed the same state, in this round or an earlier one. Earlier
-/// rounds count because background changes may fall between the responses of a round. `holders` has
+/// Returns whether all nodes have printed the same state, in this poll or an earlier one. Earlier
+/// polls count because background changes may fall between the responses of one poll. `holders` has
 /// the nodes that have printed each state.
 fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Round) -> bool {
     for (node, state) in round {

@@ -44,7 +44,8 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
         let asleep = Instant::now();
         sleep(WATCH_INTERVAL).await;
 
-        // If the harness was suspended, its clients sent no requests, so restart the rule's clock.
+        // If the harness was suspended, its clients sent no requests. So begin a new stretch, which
+        // gives the system its whole recovery limit again.
         if asleep.elapsed() > WATCH_INTERVAL + deadlines.usual_recovery() {
             run.recovery().begin_stretch();
         }
@@ -58,13 +59,16 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
 fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
     let usual = deadlines.usual_recovery();
     let mut late = run.recovery().debts(run.now());
+    // Keep the debts for reads or writes in general, and not for one named operation such as `cas`.
+    // Their failures must also be too many to be bad luck.
     late.retain(|it| !it.kind.is_named() && it.age() >= usual && it.is_beyond_chance());
     let Some(age) = late.iter().map(|it| it.age()).max() else {
         return Relief::default();
     };
 
     // Hold back the clients of the healthy nodes, because they can starve the late node. Do so only
-    // for a while, because that node may also need their writes to catch up.
+    // for a while (from 10 s to 20 s by default), because that node may also need their writes to
+    // catch up.
     let mut spared = Vec::new();
     if (2 * usual..4 * usual).contains(&age) {
         spared.extend(run.client_plans().iter().map(|it| it.node));
@@ -158,6 +162,7 @@ struct OpenProbe<'a> {
 
 impl Drop for OpenProbe<'_> {
     fn drop(&mut self) {
+        // A cancelled probe has no error text.
         if let Some(request) = &self.request {
             self.run
                 .recovery()

@@ -1,5 +1,6 @@
-//! Runs the loop of rounds that makes up every load. A `Supply` only hands it scripts, and the name
-//! of a script decides nothing:
+//! Runs the loop of rounds that makes up every load. Each round plays a *script*, a list of steps
+//! that inject faults and wait. A `Supply` hands out the scripts, and the loop treats them alike,
+//! whatever their source or name:
 //!
 //! ```text
 //!   ┌─> play ── heal ── wait for the recovery ── read back ── check ─┐
@@ -8,7 +9,9 @@
 //! ```
 //!
 //! If the system does not recover, no later fault may cure it: the load ends, and the phases after
-//! the heal collect the evidence. The loop reaches the processes only through [`RoundStage`].
+//! the heal collect the evidence. That is a *breakdown*, and its *symptom* says what did not work.
+//! One symptom is a *lapse* of the recovery rule, which demands that each kind of operation works
+//! again within a limit. The loop reaches the processes only through [`RoundStage`].
 //!
 //! Not every round needs every step. A round without faults has no test, background work or replicas to wait
 //! for. The last round may leave its reads and its check to the end of the run. No request follows the last
@@ -122,7 +125,10 @@ pub struct RoundLoop<'a> {
     plan: &'a Plan,
     run: &'a Arc<RunState>,
     live_check: &'a dyn LiveCheck,
+    /// The observations of the run, from which its verdict is decided.
     course: &'a mut Course,
+    /// True if a violation ends the rounds. Otherwise the load keeps the length that the user has
+    /// set.
     pub ends_at_violation: bool,
     reader: KeyReader<'a>,
     /// A description of the last round with faults.
@@ -171,6 +177,8 @@ impl<'a> RoundLoop<'a> {
         course: &'a mut Course,
     ) -> RoundLoop<'a> {
         RoundLoop {
+            // `can_grow` means that the user set no `--time`. A playlist is a given list of
+            // scripts, which any violation fails.
             plan,
             run,
             live_check,
@@ -252,8 +260,8 @@ impl<'a> RoundLoop<'a> {
         round: &Round,
         is_last: bool,
     ) -> Result<(), LoopEnd> {
-        // Send nothing after a quiet script or the last fault on a job queue. A request could wake
-        // up a queue that has lost its last jobs.
+        // Send nothing after a script with `quiet = true`, or after the last fault on a job queue.
+        // A request could wake up a queue that has lost its last jobs.
         let has_faults = round.script.has_faults();
         if round.script.is_quiet || has_faults && is_last && self.run.entry.has_jobs() {
             return Ok(());
@@ -267,16 +275,19 @@ impl<'a> RoundLoop<'a> {
             self.require(stage.await_background_work().await?)?;
         }
 
-        // The final reads and the judge come next, and cover everything.
+        // With these timings, the last round closes the load. The final reads and the judge come
+        // next, and cover everything.
         if is_last && matches!(round.timing, Timing::RestOfLoad | Timing::AfterElections) {
             return Ok(());
         }
 
-        // Pause the clients without waiting. Requests that are still open overlap the reads, which
-        // is harmless.
+        // Pause the clients without waiting, and keep only the guard that ends the pause. Requests
+        // that are still open overlap the reads, which is harmless.
         self.pause = Some(self.run.gate.close(Duration::ZERO).await.0);
+        // Tell the meter at both ends of the pause, so that the pause does not count as an outage.
         self.run.meter().note_pause();
         let read = self.read_back().await?;
+        // After the rest of the load, the check of the history is left to the judge.
         if round.timing != Timing::RestOfLoad {
             self.check_history().await?;
         }
@@ -302,6 +313,7 @@ impl<'a> RoundLoop<'a> {
 
         self.run.recovery().note_all_healed();
         recovery::await_service(self.run).await;
+        // This step has no symptom of its own, but the wait may have ended with a lapse.
         self.require(None)
     }
 
@@ -365,6 +377,7 @@ impl<'a> RoundLoop<'a> {
         // Only a later read distinguishes a register that has lost a write from one that is behind.
         sleep(CATCH_UP_TIME).await;
         self.reader.read_keys(&keys).await?;
+        // `Worse` is any violation that stale reads alone cannot explain, such as a lost write.
         Ok(match self.live_check.check_round().await {
             RoundFinding::WrongRegisters { severity, .. } => severity != Severity::Worse,
             finding => finding != RoundFinding::Violation,
@@ -372,6 +385,8 @@ impl<'a> RoundLoop<'a> {
     }
 
     async fn await_eventual_reads(&self) -> anyhow::Result<Option<Symptom>> {
+        // `silence` is the time for which a node may respond to no read. `is_well` says that the
+        // cluster is healed and serves.
         let settling = Settling {
             run: self.run,
             live_check: self.live_check,

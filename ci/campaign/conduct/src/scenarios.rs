@@ -1,5 +1,10 @@
-//! Provides the two sides of [the loop](crate::rounds) in a real run: the *supply*, which hands out
-//! scripts, and the *stage*, on which the player carries out their steps.
+//! Provides the two sides of [the loop of rounds](crate::rounds) in a real run. The *supply* hands
+//! out scripts, which are lists of steps. The *stage* is the running cluster as the player sees it:
+//! `tribunal_scripts::player` takes the steps of a script, and asks the stage to inject faults and
+//! to wait.
+//!
+//! Of the supply's sources, `generated` writes the usual scenarios, `listed` plays the scripts of a
+//! file, `timed` plays a schedule, and `make_up` repeats faults that tested too little.
 //!
 //! | module | holds |
 //! |---|---|
@@ -73,18 +78,21 @@ pub struct LiveStage<'a> {
     operator: LiveOperator<'a>,
     /// The time at which the current round is abandoned.
     deadline: Option<Instant>,
-    /// True if a round on fresh nodes has steps left.
+    /// True if a round has steps left, and its script has `fresh = true`, so that it runs on new
+    /// nodes with empty disks.
     is_halfway: bool,
     /// Set if that round will never take its remaining steps. The guard keeps the clients paused.
     abandonment: Option<PauseGuard>,
+    /// The extra clients that race for new keys after a step `contention`.
     contention: Option<Contention>,
     tally: ScenarioTally,
     /// The progress line of the current scenario. It is printed when another scenario follows,
     /// because its last round has been checked by then.
     summary: Option<SummaryLine>,
+    /// The outcome of the check that the other nodes serve while a minority is down.
     survivors: Option<MinorityLoss>,
     missed_failovers: Vec<MissedFailover>,
-    /// Set if a lagging replica has not gained on the others.
+    /// The failure to record if a lagging replica has not gained on the others.
     straggler: Option<Breakdown>,
     /// The number of the next write of ballast.
     next_ballast: u64,
@@ -98,7 +106,7 @@ pub struct LiveStage<'a> {
     layout: Layout,
     budget: TimeBudget,
     failovers: FailoverLimits,
-    /// The place of the next fault within a test suite, from 0 to 1.
+    /// The time of the next fault within one execution of the user's tests, from 0 to 1.
     suite_offset: f64,
 }
 
@@ -106,6 +114,7 @@ pub struct LiveStage<'a> {
 #[derive(Default)]
 struct RoundSightings {
     has_write_traffic: bool,
+    /// True if the round has run a command or a `start` step.
     has_intervention: bool,
     takeover: Option<Takeover>,
 }
@@ -138,12 +147,14 @@ impl<'a> LiveStage<'a> {
         }
     }
 
-    /// Adds the stage's own observations to the course, and returns the journal and the tally.
+    /// Adds the stage's own observations to those of the run, and returns the journal and the
+    /// tally.
     pub fn finish(mut self, course: &mut Course) -> (FaultJournal, ScenarioTally) {
         course.is_abandoned = self.abandonment.is_some() || self.must_abandon();
         if course.is_abandoned {
             self.load.nemesis.keep_nodes_down();
         }
+        // Record a round that was cut short. `false`: it does not count as having missed a step.
         self.record_round(false);
         self.print_summary();
         course.unmet = self.operator.unmet;
@@ -167,8 +178,10 @@ impl<'a> LiveStage<'a> {
         (self.journal, self.tally)
     }
 
-    /// Returns whether the system is left in a state that no script intended. A heal might then
-    /// start two clusters, or a check might blame a cluster that still demands a password.
+    /// Returns whether the system is left in a state that no script intended. A script may have
+    /// stopped before a node joined its cluster, or between turning a password on and off. A heal
+    /// might then start two clusters, or a check might blame a cluster that still demands the
+    /// password.
     fn must_abandon(&self) -> bool {
         let mut late = self.load.plan.late_nodes().into_iter();
         late.any(|node| self.load.live.is_unstarted(node))
@@ -208,11 +221,13 @@ impl<'a> LiveStage<'a> {
         self.handles.clear();
         self.seen = RoundSightings::default();
         self.leaders.lock().begin_round();
+        // Faults at their written times count from the start of the load, and not of their round.
         if !matches!(round.timing, Timing::AsWritten | Timing::RestOfLoad) {
             self.round_began = self.journal.now();
         }
 
         let (script, mut index) = (&round.script, round.index);
+        // In a steered run, a soak has written the script, and no user.
         let is_from_file = index.is_some() && !self.load.plan.series.is_steered();
         self.deadline = if is_from_file {
             self.find_deadline()
@@ -319,6 +334,8 @@ impl RoundStage for LiveStage<'_> {
     }
 
     async fn heal(&mut self, round: &Round) {
+        // The player heals the faults of other rounds. This one ends with the load, possibly before
+        // its faults do.
         if round.timing == Timing::RestOfLoad && self.journal.len() > 0 {
             self.healing = Some(self.load.nemesis.heal_all().await);
         }
@@ -338,8 +355,9 @@ impl RoundStage for LiveStage<'_> {
     }
 
     async fn await_ready_nodes(&self) -> Option<Symptom> {
-        // Skip the probe if nothing needs one, as when a heal has just probed the nodes. A needless
-        // probe could pass for a request of the user's tests.
+        // Skip the probe if nothing needs one. The heal of each fault has probed its nodes, and
+        // that is enough for a plain cluster whose only clients are the user's tests. A needless
+        // probe could pass for a request of those tests.
         let mut faults = self
             .handles
             .keys()

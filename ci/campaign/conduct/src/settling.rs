@@ -1,5 +1,9 @@
-//! Repeats the stale and eventual reads of the user's model until they are right, and the final reads
-//! under a weaker consistency model until they have the acknowledged writes.
+//! Repeats reads that may lag until they are right. The user's model can declare two such kinds: a
+//! *stale* read may return an old value, and an *eventual* read must be right only some time after
+//! the last change. Under a weaker consistency model, the final reads are repeated too, until they
+//! have the acknowledged writes.
+//!
+//! In this example, the eventual read `unpaid` counts the orders that a worker has yet to pay:
 //!
 //! ```text
 //! unpaid → 2    unpaid → 1    unpaid → 0                      right: the run goes on
@@ -7,8 +11,9 @@
 //! ```
 //!
 //! Only an eventual read that is sent after the limit is final, and only final reads are checked.
-//! So the history decides by itself, wherever the run ends. The limit begins again whenever a key
-//! becomes right or gives a new response: a backlog that still shrinks is not a loss.
+//! So the history decides by itself, wherever the run ends. The *backlog* is the keys whose reads
+//! are not right yet. The limit begins again whenever a key becomes right or gives a new response:
+//! a backlog that still shrinks is not a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,8 +84,10 @@ impl Settling<'_> {
             reads.retain(|read| backlog.keys.contains(&read.key));
 
             // The final reads begin only after the deadline, so that a slow check cannot use up the
-            // nodes' time.
+            // nodes' time. `extra` postpones them if an overloaded host has taken time from the
+            // wait.
             if Instant::now() >= deadline && !extra.extends(deadline - self.limit..deadline) {
+                // From here on, eventual reads are recorded as final.
                 run.set_settle_time_up(true);
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
                 return Ok(Settlement::Stalled);
@@ -90,6 +97,8 @@ impl Settling<'_> {
             read_at_answering_nodes(run, &reads, silence, missed).await?;
             let took = asked.elapsed();
             let has_shrunk = self.update(&mut backlog).await?;
+            // Tell `extra` whether the system stood still: no progress, although every node that
+            // serves has responded.
             extra.note_look(took, !has_shrunk && missed.iter().all(|it| it.refused));
 
             if has_shrunk && !backlog.keys.is_empty() {
@@ -115,6 +124,7 @@ impl Settling<'_> {
 
         let _pause = run.gate.close(run.options.timeout).await;
         let mut reads = run.workload().eventual_reads();
+        // `RunState` adds the keys that clients change during the round.
         let mut backlog = Backlog {
             keys: std::mem::take(&mut *run.unsettled_keys()),
             responses: 0,
@@ -128,6 +138,8 @@ impl Settling<'_> {
             read_between_rounds(run, &reads).await?;
 
             let has_shrunk = self.update(&mut backlog).await?;
+            // The progress happened between the two looks, so the earlier one must be past
+            // `PROGRESS_AFTER`.
             if backlog.keys.is_empty() || has_shrunk && last_look >= PROGRESS_AFTER {
                 break true;
             }

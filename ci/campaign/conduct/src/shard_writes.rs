@@ -93,7 +93,8 @@ impl ShardWrites {
         self.first_unwritten()
     }
 
-    /// Returns whether a node has accepted a write for a key at which it had failed before.
+    /// Returns whether a node has accepted a write for a key at which it had failed before. That
+    /// suggests that the key's shard has moved to a remaining node.
     pub fn has_key_moved(&self) -> bool {
         self.has_moved.load(Ordering::Relaxed)
     }
@@ -106,6 +107,7 @@ impl ShardWrites {
 /// Returns whether a system may divide its keys among nodes. A built-in leader has all keys, but a
 /// third party's probe may name a controller, which has none.
 fn may_have_shards(system: &dyn System) -> bool {
+    // `described_in` is the manifest, which only a third-party system has.
     system.described_in().is_some() || !system.capabilities().contains(&Capability::Leader)
 }
 

@@ -1,4 +1,5 @@
-//! Counts the requests that each node executes, if the nodes share the work and report that.
+//! Counts the requests that each node executes, if the nodes share the work and report that. A note
+//! of the run shows each node's share, as for the back ends of a load balancer.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub struct SharePoller {
 impl SharePoller {
     /// Starts polling, or returns `None` if the nodes report no counts. The nodes must be up.
     pub async fn spawn(run: &RunState) -> Option<SharePoller> {
+        // Only built-in nodes, which have no manifest, answer this status request.
         if run.system.described_in().is_some() {
             return None;
         }

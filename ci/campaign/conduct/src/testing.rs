@@ -144,6 +144,7 @@ impl Client for FakeClient {
         Box::pin(async move {
             let completion =
                 (self.system.respond)(self.node, invocation, self.system.began.elapsed());
+            // A real timeout takes time, and the run tells it from a refusal by that.
             if completion.is_timeout() {
                 sleep(Duration::from_millis(200)).await;
             }

@@ -1,5 +1,6 @@
 //! Reads the scheduler's counters in `/proc` (proc(5), and the kernel's
-//! `scheduler/sched-stats.rst`).
+//! `scheduler/sched-stats.rst`). The parent module samples them during a run, to find out whether
+//! the host was overloaded.
 //!
 //! A process can end between any two reads. A counter that cannot be read counts as no waiting.
 

@@ -1,5 +1,6 @@
-//! The requests to a system that is up, and their replies. Both ends are this program: users rely on
-//! the commands and their JSON, and not on these types.
+//! The requests that `tribunal fault`, `heal`, `port` and `down` send to a running `tribunal up`,
+//! and their replies. Both ends are this program: users rely on the commands and their JSON, and
+//! not on these types.
 
 use std::path::PathBuf;
 
@@ -9,16 +10,19 @@ use tribunal_scripts::fault_order::FaultOrder;
 
 #[derive(Debug, Deserialize, Serialize)]
 pub enum Request {
+    /// Lists the faults and the crashes so far.
     List,
     Fault(FaultOrder),
     /// Heals the faults with these ids, or all faults in place if the list is empty.
     Heal(Vec<u64>),
-    /// Forwards a port. The request comes with the listener whose connections are to be forwarded.
+    /// Forwards a port. The client opens a listener, and passes its file descriptor through the
+    /// socket with this request.
     Port {
         target: String,
         port: Option<u16>,
     },
-    /// Ends the run, with the failures of the user's tests.
+    /// Ends the run. The texts describe failures of tests that the user has run against the system,
+    /// and make the verdict invalid.
     Down(Vec<String>),
 }
 

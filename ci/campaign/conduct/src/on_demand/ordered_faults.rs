@@ -21,6 +21,7 @@ pub struct OrderedFault {
     pub id: u64,
     /// The fault as scheduled, without its length, which is not known in advance.
     pub scheduled: ScheduledFault,
+    /// The nemesis's handle, through which the fault is awaited and healed.
     pub held: HeldFault,
     pub is_optional: bool,
 }
@@ -140,6 +141,8 @@ pub fn reply_about(faults: &[FaultStatus], if_none: &str) -> Reply {
         text = if_none.to_owned();
     }
 
+    // The first fault with a problem gives the reply its `doubt`: the reason for an unknown
+    // verdict.
     let with_problem = faults.iter().find(|fault| fault.problem.is_some());
     Reply {
         fields: json!({ "faults": faults }),

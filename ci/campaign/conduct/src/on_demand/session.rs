@@ -39,12 +39,13 @@ pub struct Session {
     live: Arc<LiveCluster>,
     pub nemesis: Nemesis,
     run: PathBuf,
-    /// The time of the run at which the system was up.
+    /// The time of the run at which the system became ready.
     began: Duration,
     faults: Mutex<Vec<OrderedFault>>,
     ports: Mutex<JoinSet<()>>,
     /// Descriptions of the nodes that have exited by themselves.
     crashes: Mutex<Vec<String>>,
+    /// The failures of the user's tests, as `tribunal down` reports them.
     failures: Mutex<Vec<String>>,
     down: Notify,
 }
@@ -151,6 +152,8 @@ impl Session {
     fn list(&self) -> Reply {
         let faults = self.faults.lock().clone();
         let mut reply = reply_about(&self.statuses(&faults), "no fault so far");
+        // A doubt would give the command an unknown verdict. A list only informs, even about faults
+        // that had a problem.
         reply.doubt = None;
 
         let crashes = self.crashes.lock();
@@ -182,6 +185,7 @@ impl Session {
             faults: vec![fault.clone()],
             ..Schedule::default()
         };
+        // `is_inside` is true in the run's own namespaces, where the virtual network exists.
         match find_switch_fault(&self.plan.system, &alone) {
             Some(fault) if !is_inside() => refuse!(
                 "{fault} needs a virtual network, and this system has none; `{} up --net switch` gives it one, \

@@ -2,8 +2,9 @@
 //! only its user can enter, and refuses every other user, even root.
 //!
 //! A connection has one request and one response, both in JSON. One byte comes before the request,
-//! and can carry a listener's file descriptor. The nodes have a network of their own, so only the
-//! client can open a port outside it.
+//! and can carry the file descriptor of a TCP listener. `tribunal port` needs that to forward a
+//! port to a node. The harness and the nodes have a network of their own, so only the client can
+//! open a port outside it.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, IoSlice, IoSliceMut, Read, Write};

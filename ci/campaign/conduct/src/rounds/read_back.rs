@@ -29,7 +29,8 @@ pub struct KeyReader<'a> {
 
 impl<'a> KeyReader<'a> {
     pub fn new(plan: &Plan, run: &'a Arc<RunState>) -> KeyReader<'a> {
-        // Treat the many keys of the contention as older keys, because no round has written them.
+        // Keys written so far come from the burst of contention before the load. Treat them as
+        // older keys, because no round has written them.
         run.written_keys().clear();
 
         let affordable = plan.load.rate * SAMPLE_TIME.as_secs_f64();
@@ -51,6 +52,7 @@ impl<'a> KeyReader<'a> {
         if !final_reads::read_between_rounds(self.run, &reads).await? {
             return Ok(None);
         }
+        // `entry` describes the workload, and knows the keys of each read.
         Ok(Some(ReadBack {
             time: began..self.run.now(),
             keys: reads
@@ -73,6 +75,8 @@ impl<'a> KeyReader<'a> {
         if !entry.can_be_read_back() {
             return (Vec::new(), Vec::new());
         }
+        // The workload's final reads cover everything that clients have written so far. `sample`
+        // takes the last of them as the newest.
         let all = self.run.workload().final_reads().into_iter();
         all.partition(|read| entry.keys_of(read).iter().any(|it| keys.contains(it)))
     }

@@ -76,6 +76,7 @@ impl LiveStage<'_> {
 
         let deadline = Instant::now() + limit;
         let written = || writers.written.load(Ordering::Relaxed);
+        // Stop early if the run has already failed, as after the crash of a node.
         while written() < count && Instant::now() < deadline && !self.is_broken() {
             sleep(POLL_INTERVAL).await;
         }
@@ -127,6 +128,8 @@ impl BallastWriters {
                 *self.last_error.lock() = format!("; the last error was `{why:.200}`");
                 sleep(REST_AFTER_FAILURE).await;
             }
+            // After an unknown outcome, the old connection may be dead or still deliver a late
+            // response.
             match completion {
                 Completion::Ok(_) => _ = self.written.fetch_add(1, Ordering::Relaxed),
                 Completion::Info(_) => client = new_client(),

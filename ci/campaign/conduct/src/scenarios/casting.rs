@@ -1,5 +1,9 @@
 //! Prepares a turn of a generated scenario: gathers the facts from which its script is written, and
-//! waits for the right time to begin. A *turn* is one round of a scenario at one service or edge.
+//! waits for the right time to begin. A *turn* is one round of a scenario at one service or at one
+//! *edge*, the connections from one service to another. `LiveStage` carries out scripts on the
+//! running cluster.
+//!
+//! Here, a *call* is a node's system call on a file, and a *suite* is the user's test command.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,8 +26,8 @@ use super::LiveStage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The time for which traffic is measured: tokio's shortest sleep. A fault must follow the data
-/// before its node is done with them.
+/// The time for which traffic is measured: tokio's shortest sleep. A fault that waits for a node to
+/// receive a write must come before the node is done with that write.
 const FORWARDING_TIME: Duration = Duration::from_millis(1);
 
 /// The range of the pause before a round, in milliseconds. Clients wait while a round is checked.
@@ -118,6 +122,8 @@ impl LiveStage<'_> {
         }
     }
 
+    /// Returns the order in which the steps of a round choose nodes for `any`. Each turn begins one
+    /// place later in it.
     pub(super) fn node_order(&self, label: &str, turn: usize) -> NodeOrder {
         let mut nodes = self.load.live.nodes();
         nodes.shuffle(&mut stream(self.load.plan.seed, label));
@@ -130,8 +136,9 @@ impl LiveStage<'_> {
         Duration::from_millis(rng.random_range(CALM_MS))
     }
 
-    /// Returns a pattern for the rarest files with the call that a fault waits for, if every
-    /// earlier wait for the fault's own files was in vain.
+    /// Returns another `--file` pattern for a fault that waits for a call on certain files. That
+    /// happens only if every earlier wait for that call on those files was in vain. The new pattern
+    /// matches the files that get the call most rarely.
     pub(super) fn find_other_files(&self, fault: &ScheduledFault) -> Option<String> {
         let mut earlier = self.load.nemesis.reports();
         earlier.retain(|it| (it.after, &it.file) == (fault.after, &fault.file));
@@ -240,6 +247,8 @@ impl LiveStage<'_> {
         // Allow for the rest of this execution, all of the next one, and a second for its start.
         let deadline =
             Instant::now() + 2 * (suite_time + tests.interval()) + Duration::from_secs(1);
+        // Wait for traffic from the clients. Tests in a container are not among them, so their
+        // requests cannot be seen here.
         while !tests.runs_in_container() && self.bytes_from_clients() == Some(before) {
             if Instant::now() >= deadline {
                 return false;
@@ -260,6 +269,7 @@ impl LiveStage<'_> {
         senders.extend(live.network().clients());
 
         loop {
+            // Wait until a write is under way at any node (`None`). No node is excluded (`&[]`).
             run.await_goal(Goal::OpenWrite(None), &[], Duration::MAX)
                 .await;
             let seen = run.observations();

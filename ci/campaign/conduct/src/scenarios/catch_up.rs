@@ -1,7 +1,8 @@
 //! Waits for replicas to catch up while clients continue to write.
 //!
-//! A replica may need a snapshot, and then another because the log has moved on. It still catches
-//! up just after the last write, so no check after the load can find it.
+//! A replica may need a snapshot, and then another because the log has moved on. Such a replica
+//! never catches up under load. It does so just after the last write, so no check after the load
+//! can find the problem.
 
 use std::time::Duration;
 
@@ -91,9 +92,12 @@ impl LiveStage<'_> {
 
     async fn has_positions(&self, node: Node) -> bool {
         let run = self.load.run();
+        // A third-party system shows its positions only in its logs.
         if run.system.described_in().is_some() {
             return run.outputs.applied_progress(node).is_some();
         }
+        // A built-in node that reports a digest of its state also reports the position of that
+        // state.
         let statuses = self.load.live.statuses().await;
         statuses.values().any(|status| status.digest.is_some())
     }

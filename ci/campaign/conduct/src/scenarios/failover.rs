@@ -35,8 +35,8 @@ const ELECTION_MIN: Duration = Duration::from_millis(100);
 /// fails for good reason.
 const WRITES_MIN: u64 = 10;
 
-/// A failover that the system promised and did not deliver. `minority-down` takes the same nodes
-/// away again, and that round decides the verdict.
+/// A failover that the system promised and did not deliver. The next round plays the scenario
+/// `minority-down`, which takes the same nodes away again and decides the verdict.
 pub struct MissedFailover {
     pub fault: LastFault,
     pub time: Span,
@@ -59,7 +59,8 @@ enum Pending {
 
 impl LiveStage<'_> {
     /// Waits until the other nodes have taken over from those that are `away`. Records a promised
-    /// failover that does not come.
+    /// failover that does not come. `only_fault` is the fault that keeps them away, if there is
+    /// just one.
     pub(super) async fn await_takeover(
         &mut self,
         wait: &Wait,
@@ -77,10 +78,11 @@ impl LiveStage<'_> {
         let usual = self.failovers.limit(failover, plan, &self.layout);
         let wanted = wait.within.unwrap_or(usual);
         let mut limit = wanted;
+        // Only generated faults share a time budget. The waits of a file get their full time.
         if plan.faults.is_drawn() {
             limit = limit.min(self.budget.time_for_waits());
         }
-        // Two faults may have hit both copies of a shard.
+        // Two faults may have hit both copies of a shard. `handles` has the faults of this round.
         let may_lack_copy = self.has_shards(away) && self.handles.len() > 1;
         let mut promise = None;
         // Hold the system to its promise only if the wait is required and gets its full time.
@@ -114,6 +116,8 @@ impl LiveStage<'_> {
         }
 
         let why = pending.describe(away);
+        // Without a leader probe, a generated scenario tries the nodes in turn. A node that no
+        // other replaces must have been the leader.
         Err(match self.layout.services[service].leader {
             None if plan.faults.is_drawn() => Miss::AtLeader(why),
             _ => Miss::Goal(why),
@@ -124,8 +128,9 @@ impl LiveStage<'_> {
     /// part that is still missing.
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
-        // With few clients, none may write to the new leader, so the sample of keys must not wait
-        // for them forever.
+        // First wait for a write of the load, and then let `ShardWrites` write a sample of keys
+        // through every node. With few clients, none may write to the new leader, so in that case
+        // begin the sample after `STALL_MIN`.
         let limit = if self.load.plan.has_writers_everywhere() || !self.layout.has_workload {
             Duration::MAX
         } else {
@@ -140,7 +145,8 @@ impl LiveStage<'_> {
         *pending = Pending::Shards(writes.clone());
         let longest_gap = began.elapsed().max(writes.await_all().await);
         let has_moved = self.has_shards(away) && writes.has_key_moved();
-        // A key that moved, or a stall that ended, shows a takeover.
+        // A key that moved, or a stall that ended, shows a takeover. If no node is away, the writes
+        // are all there is to wait for.
         if has_moved || self.is_stall(longest_gap, STALL_MIN) || away.is_empty() {
             return Takeover::Seen;
         }

@@ -15,10 +15,10 @@ const LIMIT_WITHOUT_PROBE: Duration = Duration::from_secs(4);
 /// too.
 const AFTER_MISS_DIVISOR: u32 = 4;
 
-/// A kind of wait for a failover, with the position of its service.
+/// A kind of wait for a failover, with the index of its service in `Layout::services`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failover {
-    /// A failover that is the goal of a scenario.
+    /// A failover that a scenario needs in order to count.
     Required(usize),
     /// A failover that a correct system may refuse, which says nothing about its usual failovers.
     /// It gets half of the limit.
@@ -65,6 +65,7 @@ impl FailoverLimits {
 
 fn whole_limit(position: usize, plan: &Plan, layout: &Layout) -> Duration {
     let service = &layout.services[position];
+    // Only the clients of a workload can hold a system to its promise.
     if service.promises_failover() && layout.has_workload {
         return plan.recovery_limit();
     }
@@ -73,6 +74,7 @@ fn whole_limit(position: usize, plan: &Plan, layout: &Layout) -> Duration {
         Some(_) => LIMIT_WITH_PROBE,
         None => LIMIT_WITHOUT_PROBE,
     };
+    // Stay within the run's general deadline, unless the manifest allows a longer recovery.
     usual
         .min(plan.deadlines.service())
         .max(plan.system.promised_recovery())

@@ -1,7 +1,12 @@
-//! Supplies the rounds of the usual scenarios. Each writes its script just before its round.
+//! Supplies the rounds of Tribunal's own scenarios, which a run plays unless the user gives it
+//! scripts or a schedule. The steps of each round are generated just before it, from the state of
+//! the `LiveStage`, which plays them on the cluster.
 //!
-//! An *attempt* is a scenario at one service or edge, and a *turn* is one round of an attempt. An
-//! attempt's rank decides its order and its claim to time. A *pass* goes once through all attempts:
+//! An *attempt* is a scenario at one service, or at one *edge*: the connections from one service to
+//! another. A *turn* is one round of an attempt. An attempt's rank decides its order and its claim
+//! to time. `Essential` is for crash and failover, `First` for the first turn of each other
+//! scenario, and `Basic`, `Further` and `Spare` for the rest. A *pass* goes once through all
+//! attempts:
 //!
 //! ```text
 //!   ┌─> crash, failover ── a turn of each other ── random faults ── the rest ─┬── everything restarts
@@ -29,15 +34,15 @@ use super::time_budget::TimeBudget;
 use super::timed::TimedScripts;
 use crate::rounds::{Round, RoundResult, Supply, Timing};
 
-/// The factor by which an attempt may exceed its time when its checks are counted. Slow checks must
-/// not leave it only one turn.
+/// The factor by which an attempt may exceed its time, counting the read-back and the check after
+/// each of its rounds. Slow checks must not leave it only one turn.
 const STRETCH_MAX: u32 = 3;
 
 /// The time of a pass's other rounds over which the walks are spread. Most bugs show by then.
 const WALKS_AMONG: Duration = Duration::from_secs(20);
 
-/// Half the time of a walk's usual round. It is added to the time played, so that a short walk does
-/// not come first.
+/// Half the time of a walk's usual round. `is_walk_due` adds it to the time that a walk has played.
+/// Otherwise every walk would be due at once, even one with time for only a single round.
 const WALK_ROUND: Duration = Duration::from_secs(2);
 
 /// The agenda of generated rounds that are still to come.
@@ -74,7 +79,8 @@ enum AgendaItem {
 /// The progress of one attempt through its turns.
 struct AttemptTurns {
     planned: PlannedAttempt,
-    /// The rank in this pass. After the first pass, every attempt is a spare one.
+    /// The rank in this pass. After the first pass, every attempt is `Spare`: it runs only if the
+    /// load has time left.
     rank: Rank,
     turn: usize,
     /// An offset to `turn`. The script is written as if the attempt had had this many more turns.
@@ -84,6 +90,7 @@ struct AttemptTurns {
     time_played: Duration,
     time_taken: Duration,
     turn_began: Option<Instant>,
+    /// The number of operations that had timed out when the current turn began.
     timeouts_before: u64,
 }
 
@@ -210,7 +217,9 @@ impl GeneratedScripts {
                 let has_effect = reports.any(|it| it.effective);
                 stage.tally.add(RANDOM, require_effect(has_effect));
             }
-            // Begin another pass if this one has injected any fault. Otherwise the time is used up.
+            // Begin another pass if this one has injected any fault. Otherwise the time is used up,
+            // and the `Closing` attempts end the load. They come only once, so they are planned as
+            // part of pass 0.
             Some(AgendaItem::EndOfPass { pass, first_fault })
                 if first_fault < stage.journal.len() =>
             {
@@ -307,8 +316,9 @@ fn plan_turns(
         });
     }
 
-    // The themes of a walk have a fixed order, and a slow system has time for only the first ones.
-    // So every walk except the first of a whole run begins at a random theme.
+    // Each round of a walk has a theme, which decides its faults. The themes have a fixed order,
+    // and a slow system has time for only the first ones. So every walk except the first of a whole
+    // run begins at a random theme.
     let mut first_walk_turn = 0;
     if pass > 0 || stage.load.plan.faults.is_only_walk {
         let mut rng = stream(stage.load.plan.seed, &format!("walk/{pass}"));
@@ -366,6 +376,8 @@ impl AttemptTurns {
             } = &self.planned;
             let turn = self.skipped_turns + self.turn;
             let steps = stage.write_steps(attempt, label, turn).await;
+            // No steps mean that the scenario has nothing more to try, as when it waits for a call
+            // on a file and the nodes have made none.
             if steps.is_empty() {
                 self.end_turn(stage, Err(Miss::NotApplicable("needs writes to {data}")));
                 continue;
@@ -373,6 +385,8 @@ impl AttemptTurns {
 
             self.turn_began = Some(began);
             self.timeouts_before = stage.load.run().meter().timeouts;
+            // No request may follow a quiet script. The rank `Last` is for faults on a job queue,
+            // which a request could wake up.
             return Some(Round {
                 script: Script {
                     is_quiet: attempt.rank == Rank::Last,
@@ -413,7 +427,7 @@ impl AttemptTurns {
         self.is_over = match result {
             Err(Miss::NoTime) => true,
             // Try again only if the next turn waits for another output, or for a call that the
-            // first wait has revealed.
+            // first wait has revealed. A turn that never began had no steps, and revealed nothing.
             Err(Miss::NotApplicable(_)) => {
                 let attempt = &self.planned.attempt;
                 let has_other_aim = attempt.kind == FaultKind::CrashAt
@@ -445,7 +459,9 @@ impl AttemptTurns {
 
 impl LiveStage<'_> {
     /// Returns the rank by which a turn gets its time. No run should end without an essential
-    /// scenario, or without the first restart.
+    /// scenario, or without the first restart. So an essential scenario stays urgent until it has
+    /// counted at its service (`is_open`). The first closing restart is urgent unless `--time`
+    /// fixes the length of the load (`can_grow`).
     fn urgency(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
         let is_needed = match rank {
             Rank::Basic => {
@@ -483,6 +499,9 @@ impl LiveStage<'_> {
             && result != Err(Miss::NoTime)
             && has_effect
         {
+            // `Unnoticed` means that writes never stalled. Without a leader probe, the fault may
+            // have hit a follower, so the failover counts once every node has been hit. With a
+            // probe, the leader was hit and a takeover should have shown.
             match (takeover, &service.leader) {
                 (Takeover::Seen, _) => turns.add(Ok(())),
                 (Takeover::Unnoticed, None) => turns.add_unnoticed_failover(service.nodes.len()),

@@ -1,5 +1,6 @@
-//! Keeps the record of a load. `campaign.toml` gets each script before it is played, and
-//! `schedule.json` gets the faults as they were carried out.
+//! Keeps the record of the load, the phase of a run in which clients and faults are active.
+//! `campaign.toml` gets each script before it is played, and `schedule.json` gets the faults as
+//! they were carried out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,7 +34,8 @@ pub struct FaultJournal {
     rounds_by_scenario: BTreeMap<String, u32>,
     /// The faults whose length is not known yet.
     held: BTreeSet<u64>,
-    /// The id of the fault of `minority-down`.
+    /// The id of the fault of `minority-down`, the scenario that keeps a few nodes broken while the
+    /// others must serve.
     last_id: Option<usize>,
     began: Instant,
     history_began: Instant,
@@ -75,6 +77,8 @@ impl FaultJournal {
         script: &Script,
         folder: &RunFolder,
     ) -> anyhow::Result<Option<usize>> {
+        // Scripts are saved only if the run generates its faults, and each fault waits for the
+        // system to recover. Otherwise the schedule describes the run.
         if !self.plan.faults.is_drawn() || !self.plan.is_recorded_as_scripts() {
             return Ok(None);
         }
@@ -171,8 +175,8 @@ impl FaultJournal {
         }
     }
 
-    /// Adds a fault to the schedule, and returns its id. A held fault gets its length when it is
-    /// released.
+    /// Adds a fault to the schedule, and returns its id. A *held* fault stays until a later step
+    /// heals it, and gets its length only then.
     pub fn add(&mut self, fault: ScheduledFault, is_held: bool) -> u64 {
         let id = self.len() as u64;
         if is_held {
@@ -211,8 +215,9 @@ impl FaultJournal {
         nemesis: &Nemesis,
         folder: &RunFolder,
     ) -> anyhow::Result<(Schedule, Vec<RoundReport>)> {
-        // A schedule lists the fault of `minority-down` only once, and fault ids are positions. So
-        // keep it as `last` only if no other fault followed it.
+        // The fault of `minority-down` is now both in `faults` and in `last`, but a schedule must
+        // list it only once. If it came at the end, remove it from `faults`. Otherwise that would
+        // shift the ids of later faults, so clear `last` instead.
         match self.last_id {
             Some(id) if id + 1 < self.len() => self.schedule.last = None,
             Some(id) => self.schedule.faults.truncate(id),
@@ -225,7 +230,8 @@ impl FaultJournal {
             self.schedule.faults = std::mem::take(&mut self.planned);
         }
 
-        // A kind that has no effect on this system must not make the replay unknown.
+        // A kind that has no effect on this system must not make the replay unknown. With
+        // `has_all_kinds`, a run needs an effect from only one of its kinds.
         let reports = nemesis.reports();
         let mut in_vain = self.schedule.kinds();
         in_vain.retain(|kind| !reports.iter().any(|it| it.fault == *kind && it.effective));

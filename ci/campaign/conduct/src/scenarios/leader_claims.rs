@@ -1,5 +1,6 @@
 //! Tracks which nodes claim to lead, and decides whether another node has taken over a leader's
-//! role.
+//! role. Scripts need this for the target `leader` and for the step `await failover`. A service
+//! with *shards* divides its keys among several leaders.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +34,7 @@ impl LeaderClaims {
     /// Returns the leader of each shard. Without shards, a claim counts only if no other claim is
     /// as new.
     pub fn current(&mut self, service: usize, mut leaders: Vec<Leader>) -> Vec<Node> {
+        // Call `choose` only to update `named` and `has_shards`.
         self.choose(service, &leaders);
         if !self.has_shards(service) {
             let newest = leaders.iter().map(|it| it.epoch).max();
@@ -52,6 +54,7 @@ impl LeaderClaims {
         self.has_shards.contains_key(&service)
     }
 
+    /// Returns whether one of these nodes claimed to lead when this round last chose a leader.
     pub fn is_any_leader(&self, nodes: &[Node]) -> bool {
         nodes.iter().any(|it| self.named.contains(it))
     }

@@ -1,4 +1,5 @@
-//! Supplies the rounds of the scripts that a plan lists: those of a user, a replay, or a drill.
+//! Supplies the rounds of the scripts that a plan lists: those of a user's campaign file, of a
+//! replay, or of a soak that repeats one scenario. A *script* is the steps of one `[[scenario]]`.
 
 use tokio::time::Instant;
 use tribunal_cluster::run_state::RunState;
@@ -16,6 +17,7 @@ use crate::rounds::{Round, RoundResult, Supply, Timing};
 #[derive(Clone, Default)]
 struct ScriptProgress {
     played: usize,
+    /// The number of rounds that counted, because they reached all their steps.
     met: u64,
     last_miss: Option<MissedStep>,
     is_given_up: bool,
@@ -57,6 +59,8 @@ impl<'a> ListedScripts<'a> {
         faults: &[FaultReport],
         rounds: &[RoundReport],
     ) -> Option<String> {
+        // A soak has written the scripts of a steered run, and its other runs can make up for a
+        // miss.
         if self.plan.series.is_steered() {
             return None;
         }
@@ -94,6 +98,8 @@ impl<'a> ListedScripts<'a> {
         let time = self.plan.time;
         // After a script has been given up, finish this pass but begin no other.
         let is_stuck = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
+        // Without `--time`, the number of passes decides. `time.most` is the time that a soak
+        // leaves to this run.
         if time.can_grow {
             return is_stuck
                 || self.began.elapsed() >= time.most && !self.plan.series.is_steered()
@@ -117,8 +123,9 @@ impl<S> Supply<S> for ListedScripts<'_> {
             return None;
         }
 
-        // Damage to files may persist. So keep the turn, and with it the nodes that `any` chooses,
-        // as long as the rounds count.
+        // `turn` decides which nodes `any` chooses, and usually advances with each round. Damage to
+        // files may persist, so damaging further nodes could exceed the contract. With such a
+        // script, only rounds that did not count advance the turn.
         let own = &self.progress[self.index];
         let mut turn = own.played;
         if self.current().corrupts_files() {
@@ -153,6 +160,7 @@ impl<S> Supply<S> for ListedScripts<'_> {
                     let why = format!(
                         "{why}; its commands may have changed the nodes, so it is repeated only with `fresh = true`"
                     );
+                    // `Miss::Goal` is the kind of miss that carries a free text.
                     missed.miss = Miss::Goal(why);
                     own.is_given_up = true;
                 }

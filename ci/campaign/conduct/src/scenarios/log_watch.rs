@@ -50,6 +50,8 @@ impl LogWatch {
         let is_last = false;
         for (node, log) in &mut self.logs {
             log.read(is_last, &mut |line, _, _| {
+                // The harness writes a marker into the log at each start. Match only the node's own
+                // text.
                 let Some(line) = without_marker(line) else {
                     return;
                 };

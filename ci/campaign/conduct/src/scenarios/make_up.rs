@@ -1,5 +1,6 @@
-//! Supplies scripts that make up for random faults that have tested too little. Every kind of fault
-//! must take effect, and an operation must succeed under a fault.
+//! Supplies extra scripts at the end of a load with random faults, if those faults have tested too
+//! little. The load has two *goals*: every kind of fault must take effect, and an operation must
+//! succeed under a fault.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,8 @@ const GOAL_WITHIN: &str = "8s";
 /// The number of faults tried for each goal. Under one fault, the system may have no way to serve.
 const TRIES: usize = 2;
 
-/// Repeats faults that were too short for their goal or had no turn, and holds each until the goal
-/// is reached.
+/// Repeats faults that were too short for their goal or were never injected, and holds each until
+/// the goal is reached.
 #[derive(Default)]
 pub struct MakeUpScripts {
     tries: BTreeMap<Lack, usize>,
@@ -72,7 +73,8 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
         let line = format!("{why}, so the load goes on with a {}", fault.fault);
         stage.load.run().progress.print_line(&line);
 
-        // Drop the trigger point, so that the fault begins at once.
+        // Drop the trigger point and its conditions, `since` and `file`, so that the fault begins
+        // at once.
         (fault.after, fault.since, fault.file) = (None, None, None);
         let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
         let steps = vec![FaultStep::held(&fault).into(), wait];
@@ -85,8 +87,8 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
 }
 
 impl LiveStage<'_> {
-    /// Returns a fault of a kind without effect: one that has had no turn, or that hit an edge
-    /// while its caller was idle.
+    /// Returns a fault of a kind without effect: one that was never injected, or that hit an edge
+    /// (the connections from one service to another) while its caller was idle.
     fn fault_without_effect(&self, kind: FaultKind, turn: usize) -> Option<ScheduledFault> {
         let plan = self.load.plan;
         let mut reports = self.load.nemesis.reports();
@@ -98,7 +100,8 @@ impl LiveStage<'_> {
         let is_named = !plan.faults.is_default && !plan.faults.has_all_kinds;
         let mut faults = plan.load_schedule().ok()?.faults;
         faults.retain(|it| it.fault == kind);
-        // Retry a fault on an edge, or a kind that the user named and that never ran.
+        // A fault on an edge may take effect if it is held for longer. Any other kind is retried
+        // only if the user named it and it never ran.
         faults
             .retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named && reports.is_empty());
         faults.get(turn.checked_rem(faults.len())?).cloned()

@@ -23,13 +23,15 @@ use super::log_watch::LogWatch;
 use super::step_process::StepProcess;
 use crate::overtime::RunningLoad;
 
-/// The fault id under which the recovery rule tracks an operator's steps. No real fault gets it.
+/// The fault id for an operator's steps. No real fault gets it. The recovery rule demands that the
+/// system serves only while no fault is open, so these steps pose as a fault.
 const INTERVENTION: u64 = u64::MAX;
 
 pub struct LiveOperator<'a> {
     load: RunningLoad<'a>,
-    /// The number of rounds with commands so far. `position` is that of the current step.
+    /// The number of rounds with commands so far.
     rounds: usize,
+    /// The index of the current step in its script.
     pub position: usize,
     /// The commands of this round. Their ids are their indices.
     reports: Vec<CommandReport>,
@@ -37,10 +39,12 @@ pub struct LiveOperator<'a> {
     logs: LogWatch,
     /// The settings that each node has received from a `start`.
     settings: BTreeMap<Node, Settings>,
-    /// The late nodes that have started, until they are seen ready or meet a fault.
+    /// The late nodes that have started, until they are seen ready or meet a fault. A node is
+    /// *late* if its script lists it under `down`, so that only a `start` step starts it.
     newcomers: BTreeSet<Node>,
     /// The time of the history at which this round first changed something.
     intervened: Option<Duration>,
+    /// The `expect` step that failed, with the time of the history at which it did.
     pub unmet: Option<(Duration, UnmetExpectation)>,
     /// A command that cannot work, which is the user's mistake.
     pub mistake: Option<WrongStep>,
@@ -277,6 +281,7 @@ impl Operator for LiveOperator<'_> {
     }
 
     fn note_started(&mut self, node: Node) -> Result<(), String> {
+        // A later restart must not repeat a flag such as `--force-new-cluster`.
         self.load.live.drop_start_arguments(node)
     }
 

@@ -27,7 +27,8 @@ const MOMENT_WITHIN: Duration = Duration::from_secs(4);
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
 
 impl LiveStage<'_> {
-    /// Switches the late nodes that a fault may hit to their restart command.
+    /// Switches the late nodes that a fault may hit to their restart command. A *late* node stays
+    /// down until a `start` step, and its first start may use another command than later ones.
     fn end_first_starts(&mut self, fault: &ScheduledFault) {
         let nodes = match &fault.targets {
             Targets::Nodes(nodes) => nodes.clone(),
@@ -74,8 +75,11 @@ impl Stage for LiveStage<'_> {
 
     async fn note_end_of_steps(&mut self, are_met: bool) {
         self.contention = None;
-        // The round stays halfway if it missed a step or has failed.
+        // A round on new nodes begins as `is_halfway`, and stays so if it missed a step or has
+        // failed.
         self.is_halfway &= !are_met || self.has_failed();
+        // No heal undoes the commands of half a script. So give the cluster up: restart no node,
+        // and keep the clients paused.
         if self.is_halfway && self.must_abandon() {
             self.load.nemesis.keep_nodes_down();
             self.abandonment = Some(self.load.run().gate.close(Duration::ZERO).await.0);
@@ -137,6 +141,8 @@ impl Stage for LiveStage<'_> {
     fn start(&mut self, mut fault: ScheduledFault, step: &FaultStep) -> u64 {
         self.end_first_starts(&fault);
         fault.at = self.journal.now();
+        // If the files that the fault waits for never get their call, as after a fix, take the
+        // rarest files instead.
         if step.can_change_file {
             fault.file = self.find_other_files(&fault).or(fault.file);
         }
@@ -163,7 +169,8 @@ impl Stage for LiveStage<'_> {
         for mut fault in faults {
             self.end_first_starts(&fault);
             fault.at += self.round_began;
-            // A fault whose time has passed begins at once, and is recorded with that time.
+            // A fault whose time has passed begins at once. If rounds wait for the system, as in a
+            // run that is recorded as scripts, record the fault with its real time.
             if plan.is_recorded_as_scripts() {
                 fault.at = fault.at.max(now);
             }
@@ -171,8 +178,10 @@ impl Stage for LiveStage<'_> {
             self.journal.add(fault, false);
         }
 
-        // Without checks in between, a fault may wait until the load ends. Otherwise these faults
-        // get a window of their own.
+        // `window` has the latest times at which a fault that waits for its trigger may still
+        // begin: `quiet` for faults on nodes and links, and `end` for requests to the cluster.
+        // Usually these are at the end of the load. If a check follows each round, or the faults
+        // end later, they get a window of their own.
         let mut window = plan.fault_window();
         if plan.is_paced() || end > window.quiet {
             let quiet = end + within.unwrap_or(MOMENT_WITHIN);
@@ -211,6 +220,8 @@ impl Stage for LiveStage<'_> {
     fn explain_no_effect(&self, report: &FaultReport) -> Miss {
         let is_installed = report.outcome == Outcome::Installed;
         let is_between_services = report.fault == FaultKind::Partition && self.layout.is_composed();
+        // With a given list of scripts (a playlist), the user has asked for this very fault. Its
+        // miss counts, with the nemesis's own reason.
         if let (Some(_), Some(reason)) = (&self.load.plan.faults.playlist, &report.reason) {
             Miss::Goal(reason.clone())
         } else if report.has_missed_moment() {
@@ -270,8 +281,9 @@ impl Stage for LiveStage<'_> {
     }
 
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
-        // Take the schedule's last fault without asking the contract. The judge knows if a schedule
-        // has gone beyond it.
+        // A schedule's `last` is the fault under which the other nodes must serve. If this step
+        // plays it, take it without asking the contract. The judge knows if a schedule has gone
+        // beyond the contract.
         let last =
             self.journal.schedule.last.clone().filter(|it| {
                 self.load.plan.faults.playlist.is_none() || it.targets == fault.targets

@@ -1,5 +1,9 @@
 //! Decides the order in which a load gets its scripts.
 //!
+//! *Make-up* repeats random faults that tested too little. In *minority down*, a few nodes stay
+//! broken while the others must serve. *Last jobs* is only for the workload `jobs`: a fault on the
+//! job queue, after which no client sends a request.
+//!
 //! ```text
 //!   warm-up ── scenarios, a file or a schedule ── rest of the time ── make-up ── minority down ── last jobs
 //! ```
@@ -24,7 +28,8 @@ use crate::rounds::{Round, RoundResult, Supply, Timing};
 /// their usual file calls.
 const WARM_UP: Duration = Duration::from_millis(700);
 
-/// The number of missed failovers after which a file's scripts end. Each takes the whole recovery
+/// The number of missed failovers after which the scripts of a campaign file end. A failover is
+/// missed if the other nodes do not take over as promised, and each miss takes the whole recovery
 /// limit.
 const MISSED_FAILOVERS_MAX: usize = 3;
 
@@ -57,7 +62,9 @@ impl<'a> LoadSupply<'a> {
     pub fn new(stage: &LiveStage<'a>) -> LoadSupply<'a> {
         let (load, planned) = (stage.load, &stage.journal.planned);
         let (faults, has_jobs) = (&load.plan.faults, stage.layout.has_jobs);
+        // True if the user's tests may fail under a fault, and must pass again after it.
         let has_suite = load.tests.is_some_and(|it| it.shows_recovery_only());
+        // In a paced load, each fault waits until the system works again.
         let is_paced = load.plan.is_paced() || has_jobs || has_suite;
 
         let mut sources = VecDeque::new();
@@ -76,7 +83,8 @@ impl<'a> LoadSupply<'a> {
             )),
         });
 
-        // With jobs, nothing that could wake up the queue may follow the last fault.
+        // With the workload `jobs`, no request may follow the last fault. It could wake up a job
+        // queue that has lost its last jobs, and hide the loss.
         let ends_with_fault = has_jobs && !faults.has_scripts() && !planned.is_empty();
         if is_paced && !ends_with_fault {
             sources.push_back(Source::Calm(Some(calm_round(
@@ -116,8 +124,10 @@ impl<'a> LoadSupply<'a> {
 }
 
 fn warm_up(stage: &LiveStage<'_>) -> Round {
-    // Skip the warm-up where it is not needed. Services have already had clients, to reveal their
-    // edges, and a schedule begins with a calm.
+    // Skip the warm-up where it is not needed. Clients have already worked if the run began with a
+    // burst of contention (`pressure` is its length). They have also worked on a system of several
+    // services, to reveal which service connects to which. A schedule begins with a calm of its
+    // own.
     let plan = stage.load.plan;
     let has_had_clients =
         !plan.load.pressure.0.is_zero() || stage.layout.is_composed() && plan.faults.is_drawn();
@@ -165,6 +175,7 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
                 );
                 let is_missed = result.is_err();
                 scripts.note_result(stage, result);
+                // After an abandoned round, no further round follows, so note the reason now.
                 if is_missed && stage.abandonment.is_some() {
                     self.unreached = scripts
                         .describe_untested(&stage.load.nemesis.reports(), stage.journal.rounds());
@@ -177,8 +188,9 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
         if let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) {
             self.repeated_failovers += 1;
 
-            // If the other nodes serve this time, the verdict is unknown, unless a later round of a
-            // file fails.
+            // Usually that round is the last: if the other nodes serve this time, the verdict is
+            // unknown anyway. Only the scripts of a file continue, because a later round may still
+            // fail.
             if stage.load.plan.faults.playlist.is_none()
                 || self.repeated_failovers >= MISSED_FAILOVERS_MAX
             {

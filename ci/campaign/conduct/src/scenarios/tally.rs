@@ -1,8 +1,9 @@
 //! Works out the result of each scenario, from the turns (rounds) that it has had at each service.
 //!
-//! A scenario counts only for the service that it hit, so each service has its own tally. Without a `leader`
-//! probe, a fault that stalls no write may have hit a follower. Such rounds count as one failover once every
-//! node has had one.
+//! A round *reaches the goal* of its scenario if all its steps succeed and a fault takes effect. A
+//! scenario counts only for the service that it hit, so each service has its own tally. Without a
+//! `leader` probe, a fault that stalls no write may have hit a follower. Such rounds count as one
+//! failover once every node has had one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,21 +18,25 @@ use tribunal_scripts::scenarios::{
 
 const ENDED_EARLY: &str = "the run ended early";
 
-/// The turns by scenario, and then by the position of a service. A script of the whole system has
-/// no position.
+/// The turns by scenario, and then by the position of a service. A scenario that hits the whole
+/// system has no position.
 #[derive(Default)]
 pub struct ScenarioTally(BTreeMap<String, BTreeMap<Option<usize>, Turns>>);
 
 /// The results of one scenario's turns at one service.
 #[derive(Default)]
 pub struct Turns {
+    /// Set for a crash and a failover, which every service must have.
     essential: Option<Essential>,
     reached: u64,
     /// The number of nodes that were away without any stall, until every node has had its turn.
     unnoticed: usize,
+    /// The reason of the first miss in a round that must have hit the leader, because no other node
+    /// took over.
     miss_at_leader: Option<String>,
     first_miss: Option<String>,
     not_applicable: Option<String>,
+    /// An event that the turns are meant to cause but cannot force, such as a client's timeout.
     wanted_evidence: Option<Evidence>,
     has_evidence: bool,
 }
@@ -90,7 +95,8 @@ impl Turns {
         let service = &layout.services[position];
         match self.essential {
             Some(Essential::Crash) => {
-                // A service in the background may have ended for good, as a job does.
+                // A service that neither clients nor other services call may have ended for good,
+                // as a job does. It need not be crashed.
                 let is_asked = service.has_clients || !service.callers.is_empty();
                 // Only the service with the clients of a workload is sure to have a part in writes.
                 let lacks_writes = service.has_clients && layout.has_workload && self.times() == 0;
@@ -148,6 +154,7 @@ impl ScenarioTally {
     /// Describes the crash and the promised failovers that a run has missed, although it had all the
     /// time that it needed.
     pub fn find_missed_essentials(&self, plan: &Plan) -> Option<String> {
+        // Demand the essentials only of generated scenarios whose time no `--time` has cut.
         if !plan.faults.has_scripts() || !plan.time.can_grow {
             return None;
         }
@@ -179,11 +186,14 @@ impl ScenarioTally {
             let distinct = names.filter(|name| known.insert(*name));
             return distinct.map(|name| self.report(name, &layout)).collect();
         }
+        // `is_drawn` is true if the run generates its faults itself.
         if !plan.faults.is_drawn() || plan.faults.kinds.0.is_empty() {
             return Vec::new();
         }
 
-        // Give a reason for each scenario that could not be tried.
+        // Give a reason for each scenario that could not be tried. `attempts` fails if the system
+        // does not fit the scenario. `only_random` is the reason why a run has random faults but no
+        // scripted scenarios.
         for scenario in &SCRIPTED {
             match ((scenario.attempts)(&layout), plan.faults.only_random) {
                 (Err(obstacle), _) => self.rule_out(scenario.name, obstacle),
@@ -205,6 +215,8 @@ impl ScenarioTally {
                 require_effect(course.faults.iter().any(|it| it.effective)),
             );
         }
+        // Add the scenario `minority-down`, in which the other nodes must serve while a few stay
+        // broken. `missing` lists what did not work there.
         match (plan.minority_fault(), &course.survivors) {
             (Err(obstacle), _) => self.rule_out(MINORITY_DOWN, obstacle),
             (Ok(_), Some(survivors)) if survivors.missing.is_empty() => {
@@ -214,6 +226,8 @@ impl ScenarioTally {
                 self.add(MINORITY_DOWN, Err(Miss::Goal(survivors.missing.join(", "))))
             }
             (Ok(_), None) if course.has_had_all_rounds() => {
+                // The load had all its rounds and never waited for the other nodes, so the fault
+                // must have had no effect.
                 self.add(MINORITY_DOWN, require_effect(false))
             }
             (Ok(_), None) => {}

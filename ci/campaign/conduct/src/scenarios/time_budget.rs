@@ -1,5 +1,10 @@
 //! Divides the time of a load among the generated scenarios. A *turn* is one round of a scenario,
-//! and its `Rank` says how strong its claim to time is. A *pass* goes once through all scenarios.
+//! and a *pass* goes once through all scenarios.
+//!
+//! A turn's `Rank` says how strong its claim to time is. `Essential` is the first crash or failover
+//! at a service, and `First` is the first turn of another scenario. `Spare` turns only fill time
+//! that is left. `Closing` turns restart the nodes at the end of the load, and `Last` turns come
+//! after all requests.
 
 use std::time::Duration;
 
@@ -24,11 +29,14 @@ const CLOSING_GRACE: Duration = Duration::from_secs(8);
 
 pub struct TimeBudget {
     began: Instant,
-    /// The time until which rounds are repeated.
+    /// The planned length of the load. Spare turns are repeated until then.
     length: Duration,
+    /// The time by which the first pass should end. It exceeds `length` only if the load can grow.
     limit: Duration,
+    /// True if the user has set no `--time`.
     can_grow: bool,
-    /// The time after which only the essential turns are guaranteed.
+    /// The time that a soak leaves to this run, or unlimited. After it, only the essential turns
+    /// are guaranteed.
     most: Duration,
     /// The rank of the current turn.
     rank: Rank,
@@ -39,6 +47,8 @@ pub struct TimeBudget {
 impl TimeBudget {
     pub fn new(plan: &Plan, began: Instant) -> TimeBudget {
         let length = plan.time.length.0;
+        // A load that can grow gets 100 s or twice its length, whichever is longer. `most` caps
+        // that, but never below the length itself.
         let limit = if plan.time.can_grow {
             FIRST_PASS_MAX
                 .max(2 * length)
@@ -132,8 +142,8 @@ impl TimeBudget {
         Some((self.length / 10).clamp(RANDOM_MIN, RANDOM_MAX.min(left)))
     }
 
-    /// Returns the time set aside for the closing restarts. It is capped, so that a long suite does
-    /// not give all its time to them.
+    /// Returns the time set aside for the closing restarts. It is capped, because turns are long if
+    /// each waits for the user's tests, and the restarts must not get all the time.
     fn reserve(&self) -> Duration {
         (CLOSING_TURNS * self.mean_turn()).min(self.limit / 4)
     }

@@ -1,11 +1,13 @@
-//! Turns timed faults into scripts, which are played at their written times or at the pace of the
-//! system.
+//! Turns a schedule of timed faults into scripts, the lists of steps that rounds play. The schedule
+//! is cut into *parts*, and each part becomes the script of one round. The faults come either at
+//! the times written in the schedule, or at the pace of the system.
 //!
 //! At the system's pace, the later faults wait until the system works again. Otherwise a slow
 //! cluster would never serve, and a kill could cure a service that never recovers by itself.
 //!
-//! A schedule with written times is one round, unless it has a gap that is 5 s longer than the limit for a
-//! recovery. Such a gap ends a round if all faults name their nodes, and none waits for an event.
+//! A schedule with written times is one round, unless it has a gap that is 5 s longer than the
+//! limit for a recovery. Such a gap ends a round if all faults name their nodes, and none waits for
+//! an event. A fault that waits for a role or an event may begin late, within the gap.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -65,8 +67,8 @@ impl TimedScripts {
         }
     }
 
-    /// Returns the next round. Drops the remaining random faults if the waits have used up their
-    /// time.
+    /// Returns the next round. Drops the remaining random faults if the waits for the system to
+    /// recover have used up the time of the load. The first part is always played.
     pub(super) async fn next_in_time(&mut self, stage: &mut LiveStage<'_>) -> Option<Round> {
         let plan = stage.load.plan;
         let is_overdue =
@@ -83,6 +85,8 @@ impl<S> Supply<S> for TimedScripts {
     async fn next_round(&mut self, _: &mut S) -> Option<Round> {
         let (at, script) = self.parts.pop_front()?;
         let Some(at) = at else {
+            // The last round lasts until the planned end of the load, so that clients continue
+            // after its faults.
             let timing = if self.parts.is_empty() {
                 Timing::RestOfLoad
             } else {
@@ -108,6 +112,9 @@ impl LiveStage<'_> {
     /// Divides faults into the rounds that suit this load.
     pub(super) fn pace(&self, faults: &[ScheduledFault]) -> TimedScripts {
         let plan = self.load.plan;
+        // A given schedule whose faults wait for the system gets a new round wherever all faults
+        // are healed. Other faults are split evenly, allowing for the time that one execution of
+        // the user's tests takes.
         let parts = if !plan.faults.is_drawn() && plan.is_paced() {
             split_at_heals(faults)
         } else {
