@@ -2,7 +2,8 @@
 //!
 //! Each requested kind of fault must take effect at least once, with these exceptions:
 //!
-//! - A series needs each kind in only one of its runs, and `--faults all` needs only one kind.
+//! - A series of runs, such as a soak, needs each kind in only one of its runs. `--faults all`
+//!   needs only one kind.
 //! - A default kind is not needed if it has nothing to hit, or if it was never tried and another
 //!   fault took effect.
 //! - A user's protocol may be quiet while its links are cut.
@@ -26,6 +27,7 @@ use super::liveness::does_any_serve;
 use super::{circumstances, outages, thin, user_orders};
 
 pub fn check(plan: &Plan, record: &RunRecord) -> Check {
+    // `course` holds the run's observations, and `meter` counts its operations.
     let (course, meter) = (&record.course, &record.clients.meter);
     let faults = &course.faults;
     let effective = faults.iter().filter(|fault| fault.effective).count();
@@ -74,10 +76,12 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         needed.retain(|kind| faults.iter().any(|fault| fault.fault == *kind));
     }
     if plan.faults.playlist.is_some() || course.has_failed_round {
-        // Scripts say themselves which faults they need, and no round follows a failed one.
+        // The scripts of a file say themselves which faults they need, and no round follows a
+        // failed one.
         needed.clear();
     }
     let has_all = plan.faults.has_all_kinds;
+    // Under `tribunal up`, the user has asked for each fault, so each must take effect.
     if plan.faults.is_on_demand {
         missing.extend(user_orders::faults_without_effect(course));
     } else if (has_all && effective > 0) || plan.series.can_leave_faults_to_others(has_all) {
@@ -94,7 +98,8 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     }
 
     if let Some(flood) = &course.flood {
-        // A flood explains everything else that is missing.
+        // The nodes have flooded each other with messages, which explains everything else that is
+        // missing.
         return Check::unknown("activity", about, FailureKind::Flood.because(flood));
     }
     missing.extend(why_incomplete(plan, record));
@@ -126,8 +131,10 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         return vec![FailureKind::Interrupted.because(why)];
     }
 
+    // An abandoned round stopped halfway, and its nodes were left as they were.
     if course.is_abandoned && (course.stopped || course.has_failed_round) {
-        // The violation explains everything that is missing.
+        // A violation has ended the run. Another check reports it, and it explains everything that
+        // is missing.
         return Vec::new();
     }
     if course.is_abandoned {
@@ -140,14 +147,18 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         reasons.push(FailureKind::NotHealed.because(format!("not healed: {fault}")));
     }
     if course.lapse().is_some() {
-        // The check of liveness describes the lapse, which explains everything that is missing.
+        // A kind of operation failed for longer than the recovery limit. The check of liveness
+        // describes that, and it explains everything that is missing.
         return reasons;
     }
+    // A breakdown is any way in which the system did not work after a round. Without one, report a
+    // crash or a promised failover that the run never reached.
     if let Some(breakdown) = &course.breakdown {
         let mut why = breakdown.describe();
         if let Some(fault) = fault_before(&course.faults, breakdown.time.start) {
             why += &format!(" ({})", circumstances::describe(fault));
         }
+        // A missed failover does not end the load at once: the next round repeats its fault.
         if breakdown.symptom != Symptom::NoFailover {
             why += ", so no more faults followed";
         }
@@ -159,6 +170,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     } else if let Some(why) = &course.missed_essentials {
         reasons.push(FailureKind::UnreachedStep.because(why));
     }
+    // `Shrinking` means that the system was still working off a backlog when the time was up.
     if let Settlement::Shrinking { keys, time } = course.settlement
         && plan.load.workload.has_jobs()
     {
@@ -172,6 +184,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         )));
     }
     reasons.extend(why_unsettled(course, plan.system.client_nodes()));
+    // `unanswered` is set once the final reads have taken place, even if its list is empty.
     if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {
         reasons.push(FailureKind::UnreadWrites.because(why));
     }
@@ -215,7 +228,8 @@ fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<Failure> {
 fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
     if course.recovered.is_none() && !course.stopped {
         let mut why = "the cluster did not serve again in time after the heal".to_owned();
-        // Otherwise the check of liveness shows the log.
+        // After an incomplete heal, add the reason here. After a complete one, the check of
+        // liveness shows it.
         if let Some(stuck) = course
             .stuck
             .as_ref()

@@ -107,6 +107,8 @@ pub fn find_log_gap(record: &RunRecord, sought: &str) -> Option<Failure> {
 
 /// Returns the highest number of times that a node may have been restarted.
 fn restarts_max(record: &RunRecord, node: Node) -> u64 {
+    // The harness has restarted this node after its own exits, as a supervisor would. Put no bound
+    // on those restarts.
     if record.nodes.was_restarted(node) {
         return u64::MAX;
     }
@@ -117,6 +119,7 @@ fn restarts_max(record: &RunRecord, node: Node) -> u64 {
         let has_commands = matches!(info.strikes, FaultScope::Cluster | FaultScope::Anything);
         fault.targets.contains(&name) && (info.ends != ExitEffect::Never || has_commands)
     };
+    // A fault may kill its node repeatedly. Allow a restart for each kill, and one for the heal.
     let restarts_of = |fault: &FaultReport| match fault.evidence.facts.get("kills") {
         Some(Value::Int(kills)) => kills.unsigned_abs() + 1,
         _ => 1,
@@ -176,6 +179,7 @@ fn violation(
         "lines": lines,
     });
     let says = kind.because(format!("{text} {fault}{versions}"));
+    // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
     Check::invalid(checker, about, witness, lines.join("\n"), Waited::Never).saying(says)
 }
 
@@ -248,6 +252,7 @@ pub fn notes(info: &SystemInfo, record: &RunRecord) -> Vec<String> {
             file.display()
         ));
     }
+    // A kill can cut off an SDK's line before it says whether the assertion held.
     if let count @ 1.. = record.findings.torn_lines {
         let count = plural(count, "line");
         notes.push(format!(

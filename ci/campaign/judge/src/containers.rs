@@ -1,4 +1,5 @@
-//! Writes the notes on a run of containers, and checks the containers that have exited as jobs do.
+//! Writes the notes on a run of containers, and checks the containers that have exited with 0. A
+//! *job* is a container that is meant to do its work once and exit, such as a migration.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -50,6 +51,7 @@ fn is_after_fault(record: &RunRecord, time: Duration) -> bool {
 }
 
 pub fn notes(record: &RunRecord) -> Vec<String> {
+    // Begin with the notes on side services: containers that no other service waits for.
     let mut notes = record.nodes.side_services.clone();
     for (node, at) in &record.nodes.finished_jobs {
         if !is_after_fault(record, *at) {
@@ -104,8 +106,9 @@ fn notes_on_recovery(tests: &TestRecord) -> Vec<String> {
     notes
 }
 
-/// Groups the excused executions by their last lines, ignoring digits. Returns the first execution
-/// and the size of each group, largest first.
+/// Groups the executions that failed under a fault or during the recovery, which is excused, by
+/// their last lines. Ignores digits. Returns the first execution and the size of each group,
+/// largest first.
 fn group_excused(executions: &[Execution]) -> Vec<(&Execution, u64)> {
     let mut kinds: BTreeMap<String, (&Execution, u64)> = BTreeMap::new();
     for execution in executions.iter().filter(|it| it.end == TestEnd::Excused) {

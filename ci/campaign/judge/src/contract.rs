@@ -18,6 +18,7 @@ use tribunal_report::run::Check;
 pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
     let (system, faults) = (&plan.system, &record.course.faults);
     let mut schedule = record.schedule.clone();
+    // True if the run played its faults in rounds that each waited for the system.
     if plan.is_recorded_as_scripts() {
         // Ignore the trigger points. A round waits for them, so their faults cannot overlap those
         // of later rounds.
@@ -29,7 +30,8 @@ pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
         let report = faults.iter().find(is_it);
         report.is_some_and(|report| report.outcome != Outcome::Skipped)
     };
-    // The index after the end of the list means the schedule's `last` fault.
+    // The index after the end of the list means the schedule's `last` fault, which keeps a few
+    // nodes broken at the end.
     let kind = |index: usize| match schedule.faults.get(index) {
         Some(fault) => Some(fault.fault),
         None => schedule.last.as_ref().map(|last| last.fault),
@@ -41,6 +43,8 @@ pub fn unpromised_kinds(plan: &Plan, record: &RunRecord) -> Vec<FaultKind> {
     let played = (0..schedule.faults.len())
         .filter(was_injected)
         .map(|index| schedule.faults[index].clone());
+    // Damaged files stay damaged after their fault, so they add up even if the faults never
+    // overlap.
     if plan.has_unpromised_damage(&Vec::from_iter(played)) {
         kinds.insert(FaultKind::Damage);
     }

@@ -1,5 +1,6 @@
-//! Interprets the *control*, which repeats a failed run's load or suite without faults. A missed
-//! recovery is a violation only if the run's own clients cannot cause it by themselves.
+//! Interprets the *control*, which repeats a failed run's load or the user's test suite on a fresh
+//! system without faults. A missed recovery is a violation only if the run's own clients cannot
+//! cause it by themselves.
 
 use tribunal_plan::Plan;
 use tribunal_record::RunRecord;
@@ -19,6 +20,7 @@ pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecor
     if let Experiment::Suite(_) = experiment {
         return true;
     }
+    // `decide` applies the rules, whose excuses may turn the violation into an unknown verdict.
     let outage = liveness::check(plan, record).map(|it| Case::new(plan, record).decide(it));
     outage.is_some_and(|it| it.verdict == Conclusion::Invalid)
 }
@@ -27,8 +29,10 @@ pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecor
 pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
     let (experiment, outcome) = course.control.as_ref()?;
     let kind = match (experiment, check.checker, outcome) {
-        // Excuse a suite unless its control has cleared it. An outage is past its limit anyway, so
-        // only evidence against the load excuses it.
+        // A test suite that does not pass again is excused unless its control has cleared it. An
+        // outage has exceeded the limit that the system must keep, so only evidence against the
+        // load excuses it. `CameBack` is such evidence, from a run that had no fault and so was its
+        // own control.
         (Experiment::Suite(_), TESTS, _) => FailureKind::SuiteLeftover,
         (Experiment::Load(_), LIVENESS, ControlOutcome::Failed(_) | ControlOutcome::CameBack) => {
             FailureKind::OwnLoad

@@ -1,4 +1,5 @@
-//! Finds gaps in a run's coverage: the nodes, services and edges that no fault hit.
+//! Finds gaps in a run's coverage: the nodes, services and edges that no fault hit. An *edge* is
+//! the connections from one service to another, and a *stack* is a system of several services.
 
 use std::collections::BTreeSet;
 
@@ -36,8 +37,8 @@ pub fn find_gaps(
     gaps.collect()
 }
 
-/// Returns the services and the edges that no fault has hit. An edge may have appeared only under
-/// faults.
+/// Returns the services and the edges that no fault has hit. That includes edges that first
+/// appeared under faults, when the schedule was already generated.
 fn gaps_in_stack(
     plan: &Plan,
     faults: &[FaultReport],
@@ -60,7 +61,7 @@ fn gaps_in_stack(
     };
     let hit: BTreeSet<String> = targets.iter().filter_map(place_of).collect();
 
-    // A container that has turned out to be a job cannot be hit.
+    // A container that has done its work once and exited, a job, cannot be hit.
     let is_lasting = |name: &str| {
         let nodes = stack.lasting_nodes(name);
         nodes.is_ok_and(|nodes| nodes.iter().any(|node| !finished_jobs.contains(node)))

@@ -86,6 +86,7 @@ pub fn check_again(history: &History, verdict: &str) -> anyhow::Result<Check> {
     let figures = figures.context("find the figures of `detection` in the run's verdict")?;
     let figures = SavedFigures::deserialize(figures).context("read the run's verdict")?;
 
+    // `pairwise` promises that a node's opinion of another node does not depend on third nodes.
     let facts = DetectionRun {
         nodes: saved.nodes,
         faults: &saved.faults,
@@ -303,7 +304,8 @@ impl DetectionRun<'_> {
         latest.map_or(NO_FAULT, |fault| fault.fault.name())
     }
 
-    /// Finds a node that is suspected in every response since half of the time to settle was over.
+    /// Finds a node that is suspected in every response from half of the time to settle until after
+    /// its end. Demanding that whole span keeps a brief false suspicion from being blamed.
     fn check_accuracy(&self, answers: &Replies) -> Option<Violation> {
         let (healed, detects) = (self.healed?, self.detects?);
         let settle = nanos(settle_time(detects.within));

@@ -1,5 +1,5 @@
-//! Finds the edge to blame when a service does not serve again after the heal. An *edge* is the
-//! connections from one service to another.
+//! Finds the edge to blame when a service does not serve again after the heal, and lists the
+//! services and edges for the report. An *edge* is the connections from one service to another.
 //!
 //! If `app-1` talked to `db` during the load, and has sent it nothing since the heal although
 //! clients kept asking, then its connections to `db` are the first thing to look at.
@@ -39,12 +39,14 @@ struct NodeEdge {
 
 impl NodeEdges {
     pub fn of(info: &SystemInfo, record: &RunRecord) -> NodeEdges {
+        // Only a manifest with named services, a stack, has edges.
         let (Some(stack), Some(manifest)) = (info.stack(), info.manifest()) else {
             return NodeEdges::default();
         };
 
         let mut data_times: BTreeMap<(Node, ServiceEdge), BTreeSet<Instant>> = BTreeMap::new();
         for (caller, callee, calls) in between_services(stack, &record.nodes.calls) {
+            // A service that runs only once, during the start, is meant to fall silent.
             if caller.duty != Duty::Once {
                 let (link, edge) = (calls.link, ServiceEdge::new(&caller.name, &callee.name));
                 let sampled = record.nodes.call_times.get(&(link.from, link.to));
@@ -61,7 +63,9 @@ impl NodeEdges {
         let edges = data_times.into_iter().map(|((node, edge), times)| {
             let is_silent = |at: &&Instant| under_faults.as_ref().is_some_and(|it| it.contains(at));
             let silent_since = times.last().filter(is_silent);
+            // `says` is the parsed content of the manifest.
             let service = manifest.says.service_of(node);
+            // In a service with a leader, the followers may be idle just as standbys are.
             NodeEdge {
                 node,
                 edge,

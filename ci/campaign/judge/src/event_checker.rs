@@ -10,6 +10,8 @@ use tribunal_histories::{Event, Header, Value};
 #[derive(Clone, Copy)]
 pub enum LiveProperty {
     Order(Spec),
+    /// Every read of a set has the elements that were acknowledged before it began, and none that
+    /// no client added.
     RegularSets,
 }
 
@@ -22,6 +24,7 @@ pub enum EventChecker {
 
 impl EventChecker {
     pub fn new(property: LiveProperty, header: &Header) -> Result<EventChecker, String> {
+        // Checking events in batches is much faster. A violation may show only at the next `flush`.
         Ok(match property {
             LiveProperty::Order(spec) => {
                 EventChecker::Order(Box::new(Online::new(header, spec).in_batches()))

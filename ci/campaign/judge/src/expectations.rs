@@ -28,7 +28,9 @@ pub fn check(course: &Course) -> Option<Check> {
         ));
     };
 
+    // `unmet.time` holds instants, and `at` is a time of the history. Only the length carries over.
     let began = at.saturating_sub(unmet.time.end - unmet.time.start);
+    // A failed `expect` ends the run, so it is the last one.
     let mut lines = vec![format!("$ {}", last.line)];
     lines.extend(telling_lines(unmet));
     lines.push(format!(
@@ -48,7 +50,8 @@ pub fn check(course: &Course) -> Option<Check> {
     });
 
     // A command that exits with 0 has got its response, and a wrong response is wrong on any host.
-    // Only a failed try may be due to a slow host.
+    // Only a failed try may be due to a slow host. `waited` is the time in which an overload of the
+    // host would excuse the violation.
     let mut waited = Waited::Never;
     if unmet.has_failed_try {
         waited = Waited::Between(began..*at);

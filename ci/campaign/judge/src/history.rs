@@ -55,7 +55,9 @@ pub fn judge_file(
         memory: limits.memory,
         ..ReadOptions::default()
     };
-    // Prefer to stream the file. Load it whole only if that gives no result.
+    // Prefer to stream the file. Load it whole only if that gives no result. The two `None`s keep
+    // the history's own meaning of nil and allow every algorithm. The closure ignores the early
+    // notice of a violation.
     if let Some(streamed) = Streamed::of_run(path, checker, &reading)?
         && let Some(judged) = streamed.judge(checker, None, None, &limits, &|| ())
     {
@@ -105,6 +107,8 @@ pub async fn check(
         });
     }
     let JudgedFile { judged, excerpt } = judging.context("read back the history")?;
+    // Fail if the user's model made a mistake during the check, because its result is then
+    // worthless.
     plan.load.check_own_programs()?;
     let judged = judged.map_err(|error| misfit_error(&error, &excerpt.history))?;
 
@@ -124,6 +128,7 @@ pub async fn check(
 
 /// Returns the unknown verdict for a history that was too long to read within the limits.
 fn unread_check(checker: Checker, ended: LimitReached, plan: &Plan, folder: &RunFolder) -> Check {
+    // `verify` runs the user's own model or checker only with `--trust`.
     let trust = plan.load.workload.own.map_or("", |_| " --trust");
     let why = format!(
         "{ended}; try `{} verify {}{trust} --check-memory {}`",
@@ -155,12 +160,15 @@ fn describe(
     let Some(mut diagnosis) = diagnosis::diagnose(&excerpt.history, &judged, context) else {
         let check = match judged.reason {
             Some(why) => Check::unknown(name, about, FailureKind::CheckerGaveUp.because(why)),
-            // The checker `activity` reports that nothing took effect.
+            // The history has no violation. If it is empty, the separate check `activity` reports
+            // that nothing took effect.
             None => Check::valid(name, about),
         };
         return (check, None);
     };
 
+    // If all anomalies are stale reads, find the strongest weaker model that still holds. `None`
+    // keeps the history's own meaning of nil.
     weaker_model::add_strongest(
         &mut diagnosis.anomalies,
         &excerpt,

@@ -17,7 +17,8 @@ use tribunal_terminal::output::joined;
 
 use super::assertions::find_log_gap;
 
-/// Returns the check, or `None` if no pattern has matched. The notes report that case.
+/// Returns this checker's result, or `None` if none of the manifest's patterns for claims has
+/// matched a log line. The notes report that case.
 pub fn check(record: &RunRecord) -> Option<Check> {
     let claims = &record.findings.claims;
     if let Some(file) = &record.findings.shared_log
@@ -36,6 +37,7 @@ pub fn check(record: &RunRecord) -> Option<Check> {
     }
 
     let about = describe_checked(claims)?;
+    // A built-in node has told another node of a term, and was later in a lower one.
     if let Some(pair) = &claims.forgotten_promise {
         return Some(forgotten_promise(about, pair, record));
     }
@@ -69,9 +71,11 @@ pub fn check(record: &RunRecord) -> Option<Check> {
 pub fn rank(checks: &mut [Check]) {
     let is_broken =
         |check: &Check| check.checker == INVARIANTS && check.verdict == Conclusion::Invalid;
+    // The first check is the one on the history, and gives the report its headline.
     if let Some(position) = checks.iter().position(is_broken)
         && checks[0].anomalies.has_only_stale_reads()
     {
+        // Drop the search for a weaker model, so that the report does not suggest one.
         checks[0].anomalies.holds = None;
         checks[0].anomalies.has_tried_models = false;
         checks[..=position].rotate_right(1);
@@ -125,6 +129,7 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
         .at
         .saturating_duration_since(record.timeline.origin);
     // A contradiction without any fault may only mean that the pattern mixes up several groups.
+    // That cannot happen with `keeps_only_recent`, which is set for the built-in patterns.
     if subject.shard.is_none()
         && !record.findings.claims.keeps_only_recent
         && fault_before(&record.course.faults, at).is_none()
@@ -145,6 +150,7 @@ fn violation(about: String, contradictions: &[&Contradiction], record: &RunRecor
     });
     let says =
         FailureKind::BrokenInvariant(title(subject.kind)).because(describe(contradictions[0]));
+    // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
     Check::invalid(INVARIANTS, about, witness, lines.join("\n"), Waited::Never).saying(says)
 }
 
@@ -230,6 +236,7 @@ fn describe_restarts(contradiction: &Contradiction, record: &RunRecord) -> Optio
     let faults = faults_during(&record.course.faults, from, until).into_iter();
     let crashes = faults.filter(|it| it.effective && it.fault.ends_processes());
     let mut nodes = BTreeSet::from_iter(crashes.flat_map(|it| &it.targets));
+    // `Writer` means that the voter has logged its own vote, so the voter is a known node.
     if let Some(Voter::Writer(voter)) = contradiction.subject.voter {
         // Only the voter's own crash matters, because only its disk keeps its vote.
         nodes.retain(|node| **node == node_name(voter));

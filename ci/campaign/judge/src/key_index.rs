@@ -138,6 +138,8 @@ impl KeyIndex {
                     .map(|(event, _)| Event { index, ..event }),
             );
         }
+        // Drop the steps on other keys. The key nil stands for operations without keys of their
+        // own, and keeps every step.
         for event in &mut events {
             if let Value::List(steps) = &mut event.value
                 && self.workload.has_transactions()

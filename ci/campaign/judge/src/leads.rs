@@ -34,6 +34,8 @@ const LOG_PRECISION_MS: LogTime = 25;
 /// The time after its last data within which a program notices a broken connection, and logs that.
 const SILENCE_AFTERMATH: Duration = Duration::from_secs(1);
 
+/// Adds the leads to a report. `refutation` is the counterexample, if the history has one. `edges`
+/// are the connections between services.
 pub fn add_to(
     report: &mut RunReport,
     record: &RunRecord,
@@ -60,11 +62,14 @@ pub fn add_to(
                 Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
                 None => TimedFault::all_of_run(&report.faults),
             };
+            // Narrow the trail to the time since the wrong keys were last read back right.
             let keys = refuted.and_then(wrong_keys);
             suspects::fit_to_rounds(&mut trail, keys.as_deref(), &record.course, &all);
 
             let faults = trail.rank(all);
             let found = collect(&trail, &faults, report.began_unix_ms, folder);
+            // `changes` is set if an eventual read stayed wrong. Background work is then missing,
+            // so point to the services that do it.
             if let Some(says) = check.says.as_mut().filter(|_| trail.changes.is_some()) {
                 says.extend(hint);
             } else if first_without_recovery(check, record).is_some() {
@@ -80,13 +85,14 @@ pub fn add_to(
             return;
         }
     }
+    // No violation has a trail, so there are no leads and no evidence in the history (`false`).
     if report.verdict == Conclusion::Invalid {
         report.failed_in = suspects::find_failed_round(&record.course, None, false);
     }
 }
 
 /// Returns the keys of the operation that completes the violation. `None` for an eventual read,
-/// which no round has checked.
+/// which must be right only in the end, so that no round has checked it.
 fn wrong_keys(refutation: &Refutation) -> Option<Vec<Value>> {
     let diagnosis = &refutation.diagnosis;
     if diagnosis.trail.as_ref()?.changes.is_some() {
@@ -119,6 +125,8 @@ fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder)
 
 /// Returns the time of the first outage that may have decided the verdict.
 fn find_outage(course: &Course) -> Option<Range<Duration>> {
+    // In order: the system did not work after a round, was mostly down without a cause, did not
+    // serve without a minority, or did not serve after the last heal.
     if let Some(breakdown) = &course.breakdown {
         return Some(breakdown.time.clone());
     }
@@ -168,8 +176,9 @@ fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<S
     }
 }
 
-/// Returns the execution since which an ordinary suite has never passed again, if that is the
-/// violation. The cause is there, and not in the time that the run has waited for a recovery.
+/// Returns the execution since which the user's tests have never passed again, if they may fail
+/// under faults and that is the violation. The cause is there, and not in the time that the run has
+/// waited for a recovery.
 fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
     let tests = record.tests.as_ref()?;
     if check.checker != TESTS || !tests.plan.shows_recovery_only {

@@ -1,10 +1,11 @@
 //! Names the time limit that a verdict rests on, with the key that raises it. A circuit breaker or
 //! a lease may outlast any default.
 //!
-//! A verdict rests on what the run observed, or on what the user declared. The names of services and
-//! tests, and the words of errors and logs, may only choose a hint. Two texts do count: a runtime's
-//! exact report of a crash, and `timed out` from a driver that has waited. `tests/wording.rs` changes
-//! the words, and expects the same verdicts.
+//! The key follows from the kind of a failure, and never from its text. A verdict rests on what the
+//! run observed, or on what the user declared. The names of services and tests, and the words of
+//! errors and logs, may only choose a hint. Two texts do count: a runtime's exact report of a
+//! crash, and `timed out` from a driver that has waited. `tests/wording.rs` changes the words, and
+//! expects the same verdicts.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +20,8 @@ use tribunal_terminal::exit::Conclusion;
 
 const DEADLINE: &str = "`deadline` in a campaign file";
 
+/// Appends advice on the limit to the text of each checker's result that is not valid. `course`
+/// holds the observations of the run.
 pub fn name_limits(checks: &mut [Check], plan: &Plan, course: &Course) {
     // Name each key only once. One outage may leave several checks unknown, and their reasons are
     // joined.
@@ -65,6 +68,7 @@ fn describe_limit(check: &Check, plan: &Plan, course: &Course) -> Option<String>
 fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str> {
     use FailureKind::*;
 
+    // `Settlement::Stalled` means that reads which may lag were still wrong when their time was up.
     let key = match (&check.kind, &check.waited) {
         (Some(NeedsOperator | NotHealed), _) => return None,
         (Some(NoRecovery), _) if !course.hung_nodes.is_empty() => "`limits.restart`",
@@ -76,7 +80,8 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
             _,
         ) => "`limits.recovery`",
         (Some(UnreadWrites), _) | (_, Waited::During(Phase::Agreement)) => {
-            // A campaign's deadline does not change these waits, so only a manifest can raise them.
+            // Both wait for reads to catch up. A campaign's deadline does not change these waits,
+            // so only a manifest can raise them.
             return plan.system.info.manifest().and(Some("`limits.settle`"));
         }
         (_, Waited::Never) => return None,

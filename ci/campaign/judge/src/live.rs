@@ -1,4 +1,5 @@
-//! Checks the history of a run while it is recorded, for linearizability or for regular sets. A
+//! Checks the history of a run while it is recorded, for linearizability or for regular sets. In a
+//! *regular* set, a read must have every element that was acknowledged before the read began. A
 //! violation can end the run early, but the verdict comes from the whole history after the run.
 
 use std::collections::BTreeSet;
@@ -41,7 +42,8 @@ const FLUSH_BACKOFF: u32 = 20;
 /// The longest time that the next round waits for the checker to finish the last round.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 
-/// Runs the live check on its own thread, and answers the conductor's questions after each round.
+/// Runs the live check on its own thread, and answers the questions of the loop of rounds in
+/// `tribunal_conduct`.
 pub struct LiveChecker {
     /// The property to check. `None` if the workload is not checked live.
     property: Option<LiveProperty>,
@@ -50,6 +52,7 @@ pub struct LiveChecker {
     rounds: Arc<Mutex<Option<RoundChecker>>>,
     /// The user's model, if it has stale or eventual reads.
     lagging_model: Option<&'static ModelSpec>,
+    /// True if registers are held to less than linearizability.
     has_weaker_model: bool,
     history: PathBuf,
     limits: Limits,
@@ -140,6 +143,7 @@ impl LiveResult {
         let lag = HumanTime(self.lag);
         let note =
             format!("checked live: {seen} (the checker lagged by up to {lag}){given_up}{ended}");
+        // The terminal omits a `Usual` note, and always shows a `Telling` one.
         if self.violation.is_none() && given_up.is_empty() && ended.is_empty() {
             return RunNote::Usual(note);
         }
@@ -206,6 +210,7 @@ impl LiveCheck for LiveChecker {
         }
 
         // For any kind of set, a round only asks whether the live check has refuted a key.
+        // `RoundChecker` does just that for `Checker::Order`, so pass it that checker.
         let judge = match self.property {
             Some(LiveProperty::RegularSets) => Judge::History(Checker::Order(Spec::Set)),
             _ => self.judge,
@@ -252,6 +257,8 @@ impl LiveCheck for LiveChecker {
         })
     }
 
+    /// Finds the keys whose reads may lag and are not right yet. With `suspects`, a model checks
+    /// only those keys.
     fn find_backlog(
         &self,
         suspects: Option<BTreeSet<Value>>,
@@ -279,9 +286,9 @@ impl LiveCheck for LiveChecker {
     }
 }
 
-/// Marks the eventual reads since the last change as final, so that they are checked as if their
-/// time were up. Earlier reads belong to the check after some scenario. Returns the number of their
-/// different responses.
+/// Marks the eventual reads since the last change as final. They are then checked as if the time in
+/// which they may be wrong were over. Earlier reads belong to the check after some scenario.
+/// Returns the number of their different responses, because a new response shows progress.
 fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
     let mut responses = BTreeSet::new();
     for place in (0..history.events.len()).rev() {

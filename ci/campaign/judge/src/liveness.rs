@@ -1,5 +1,8 @@
 //! Describes an outage: the system did not serve by [the recovery rule](tribunal_record::recovery),
 //! or a node never got ready again. [The rules](crate::rules) say what excuses an outage.
+//!
+//! A *lapse* is a kind of operation that failed for longer than the recovery limit. The run records
+//! it as its `breakdown`. A cluster is `stuck` if it did not serve after the last heal.
 
 use serde_json::json;
 use tribunal_nemesis::{Node, node_name};
@@ -21,12 +24,17 @@ use super::edges::NodeEdges;
 /// The way in which a system has not served. A run reports only one.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Outage {
+    /// The remaining nodes did not serve while a minority was down.
     WithoutMinority,
     /// The heal has done its part, but nodes that it restarted never got ready.
     HungNode,
+    /// A node failed its probe after the heal, or kept exiting.
     UnreadyNode,
+    /// No node served.
     Total,
+    /// Reads failed at one node.
     ReadsAtNode,
+    /// Writes, or one operation such as `cas`, kept failing.
     Operation,
     /// An operation stopped working that a healthy system may also fail, for reasons that the run
     /// does not know.
@@ -35,6 +43,7 @@ pub enum Outage {
 
 impl Outage {
     pub fn of(plan: &Plan, course: &Course) -> Option<Outage> {
+        // `missing` lists what did not work at the remaining nodes while a minority was down.
         if course
             .survivors
             .as_ref()
@@ -53,6 +62,8 @@ impl Outage {
         }
 
         let (lapse, workload) = (course.lapse()?, plan.load.workload);
+        // An operation is known to work if it nearly always did before the faults. That does not
+        // apply to the user's own operations or specification.
         let is_known = lapse.was_reliable && !workload.has_own_operations() && !workload.is_own();
         Some(match lapse.kind {
             _ if lapse.is_total => Outage::Total,
@@ -65,6 +76,7 @@ impl Outage {
 
 /// Returns the check of liveness, or `None` if the run ended before it could tell.
 pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
+    // The edges are the connections between services, which may explain an outage.
     let (course, edges) = (&record.course, NodeEdges::of(&plan.system.info, record));
     let mut check = match Outage::of(plan, course) {
         Some(Outage::WithoutMinority) => describe_minority(course.survivors.as_ref()?),
@@ -72,6 +84,7 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Option<Check> {
         _ => check_recovery(course, &plan.system, &edges)?,
     };
     if let Some(says) = &mut check.says {
+        // Add the result of the control: the same load on a fresh system without faults.
         says.extend(control::describe_for_outage(course));
     }
     Some(check)
@@ -85,7 +98,8 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     };
 
     if let Some(recovered) = course.recovered {
-        // Say "responded" for a protocol with instances, because its probe reaches none of them.
+        // Say "responded" for a protocol that runs a fresh instance for each key, because its probe
+        // reaches none of them.
         let has_instances = (system.info.own_protocol()).is_some_and(|(_, it)| it.has_instances);
         let served = if has_instances { "responded" } else { "served" };
         let mut about = format!("{served} {} {since}", HumanTime(recovered));
@@ -103,6 +117,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     let mut who = "The cluster".to_owned();
     if let Some(services) = service_names(system, nodes) {
         who = services.join(" and ");
+        // The nodes with clients have the lowest numbers, so these nodes have none.
         if nodes.iter().all(|node| *node > system.client_nodes()) {
             about = format!("did not recover in {} {since}", HumanTime(*time));
         }

@@ -72,6 +72,8 @@ pub fn check(plan: &Plan, record: &RunRecord, folder: &RunFolder) -> Check {
     for node in 1..=system.nodes {
         let log = folder.node(node).join("log");
         let from = excused_bytes(node, record);
+        // Skip the parts of the log from times at which a fault or a restart allowed the node to
+        // panic.
         for part in unexcused_parts(plan, record, node, &folder.node(node)) {
             match find_panic(&log, part.start.max(from)..part.end) {
                 Some(LoggedPanic::Certain(lines)) => return panic_result(node, &log, &lines),
@@ -111,8 +113,10 @@ fn late_exit_advice(
     at: Duration,
 ) -> Option<String> {
     let fault = fault_before(&record.course.faults, at)?;
+    // `Maybe` marks faults that take away a resource, so that a program may exit.
     let may_end =
         fault.fault.info().ends == ExitEffect::Maybe && fault.targets.contains(&node_name(node));
+    // The nodes with clients have the lowest numbers.
     if !may_end || node <= system.client_nodes() {
         return None;
     }
@@ -131,6 +135,7 @@ fn restart_advice(
     at: Duration,
 ) -> Option<String> {
     let stack = system.services();
+    // The advice applies only to containers, and to systems of several services.
     let service = stack
         .service_of(node)
         .filter(|_| system.info.is_composed())?;
@@ -228,6 +233,8 @@ pub fn trace_notes(report: &RunReport, folder: &RunFolder) -> Vec<RunNote> {
                 Conclusion::Valid => place == 0 && !trace.is_about_connection(),
                 Conclusion::Invalid | Conclusion::Unknown => place < TRACES_SHOWN,
             };
+            // The terminal shows an `InParts` note. A `Usual` one is only in the JSON and the HTML
+            // report.
             if is_shown {
                 RunNote::InParts(NoteText::finding(trace.describe()))
             } else {

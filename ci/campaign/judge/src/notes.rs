@@ -56,6 +56,7 @@ pub fn collect(
             promises.join(", ")
         ));
     }
+    // Only the faults of a given schedule have times that they must keep.
     if !plan.faults.is_drawn() && !plan.faults.has_steps() {
         notes.extend(record.course.faults.iter().filter_map(late_fault_note));
     }
@@ -77,6 +78,8 @@ pub fn collect(
     notes.extend(messages::summarize(folder, operations));
     notes.extend(plan.system.info.conventions.notes(plan.system.nodes));
 
+    // The terminal always shows a `Telling` note, and may shorten one that is `InParts`. A `Thin`
+    // note says that the run tested too little.
     let telling = notes.into_iter().map(RunNote::Telling);
     // The notes on testing too little come first.
     let thin = thin_notes(plan, record, load).into_iter();
@@ -127,6 +130,7 @@ fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
         )
     };
     let shares = joined(served.iter().map(share), ", ");
+    // The counts come from nodes that share the work, such as the back ends of a load balancer.
     Some(format!("the back ends served {all} requests: {shares}"))
 }
 
@@ -151,6 +155,8 @@ fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
         .get(round.script - 1)?;
 
     let taken = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
+    // A `start` is opaque if it changes the node's command, with effects that only the script's
+    // author knows.
     let start = script.steps[..taken]
         .iter()
         .rfind(|it| matches!(it, Step::Start(_)) && it.is_opaque())?;
@@ -192,15 +198,16 @@ fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
 
 /// Returns notes on the parts that the run tested little or not at all.
 fn thin_notes(plan: &Plan, record: &RunRecord, load: Option<&PhaseReport>) -> Vec<ThinNote> {
-    // After a flood, everything else follows from it, and more clients would make it worse. With
-    // only tests, the run cannot see what they ask of which node.
+    // If the nodes have flooded each other with messages, everything else follows from that, and
+    // more clients would make it worse. With only tests, the run cannot see what they ask of which
+    // node.
     if record.course.flood.is_some() || plan.load.workload.has_only_tests() {
         return Vec::new();
     }
     let mut notes = Vec::new();
 
-    // Do not report long downtime in a steered run. It ends its node repeatedly by design, and the
-    // user has no schedule to change.
+    // Do not report long downtime if a soak has written the schedule (a steered run). That schedule
+    // ends its node repeatedly by design, and the user cannot change it.
     let is_news =
         |note: &ThinNote| !plan.series.is_steered() || note.kind != ThinKind::LongDowntime;
     notes.extend(load.and_then(|load| low_rate_note(plan, record, load)));
@@ -254,7 +261,8 @@ fn final_read_notes(plan: &Plan, record: &RunRecord) -> Vec<ThinNote> {
     let followers = record.clients.meter.last_responses.followers();
     for node in missed.filter(|node| node.refused) {
         // Skip a follower that has shown that it keeps up. Without that evidence, a broken node
-        // looks the same.
+        // looks the same. The gap is the number of entries that others have applied since this node
+        // last did.
         let gap = record.findings.claims.applied_gap(service, node.node);
         if followers.contains(&node.node) && gap.is_some_and(|it| it < GAP_MIN) {
             continue;

@@ -4,14 +4,14 @@
 //!
 //! A run that was down for long without a fault as its cause is not valid. Its responses were
 //! right, but nothing explains why it gave so few. For example, a load of 10 s that was down for 6
-//! s is unknown if no fault explains 2 s of that.
+//! s is unknown if at least 2 s of the downtime are unexplained.
 //!
 //! A fault explains an outage that begins with it, until the recovery limit has passed after its
-//! heal. On a fixed timetable, it explains only 5 s after the heal, so an outage that ends 8 s
-//! after the heal has 3 unexplained seconds. That time is longer if four election timeouts or the
-//! slowest start of a node take longer, or if the user has set a longer `limits.recovery` or
-//! `--recovery`. An outage needs no explanation if it is shorter than 1 s, or than the usual pauses
-//! of a slow load.
+//! heal. If faults come at fixed times and do not wait for a recovery, each explains only 5 s after
+//! its heal. An outage that ends 8 s after the heal then has 3 unexplained seconds. These 5 s grow
+//! if four election timeouts or the slowest start of a node take longer, or if the user has set a
+//! longer `limits.recovery` or `--recovery`. An outage needs no explanation if it is shorter than 1
+//! s, or than the usual pauses of a slow load.
 //!
 //! An outage that exceeds the recovery limit is a violation, which `liveness` reports.
 
@@ -29,6 +29,7 @@ const UNEXPLAINED_TOTAL_MAX: Duration = Duration::from_secs(2);
 /// Returns the reason for an unknown verdict if the cluster served for too short a time, and the
 /// faults explain that.
 pub fn downtime_failure(uptime: &LoadUptime) -> Option<Failure> {
+    // `is_enough` compares the time in which the cluster served with the time that this load needs.
     if uptime.is_enough() || lacks_explanation(uptime) {
         return None;
     }
@@ -72,7 +73,8 @@ fn describe(uptime: &LoadUptime) -> NoteText {
     }
 
     let longest = uptime.unexplained.iter().max_by_key(|span| length(span));
-    // Point to the logs if no fault explains the downtime. Otherwise the faults came too often.
+    // Point to the logs if no fault explains the downtime. Otherwise the faults came too often, and
+    // `better_recovery` is a value of `--recovery` that would help.
     let cause = match (longest, uptime.better_recovery) {
         (Some(span), _) if unexplained_total(uptime) >= UNEXPLAINED_TOTAL_MAX => format!(
             "no fault explains {} of that; see the nodes' logs from {} to {}",

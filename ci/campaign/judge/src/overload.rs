@@ -3,7 +3,8 @@
 //!
 //! Such violations prove nothing if the host did not give the nodes and the harness that time.
 //! Their verdict is then unknown, and their evidence stays. A wrong response is a violation on any
-//! host, and so are reads that stayed wrong when the run had made up for the lost time.
+//! host. So are reads that stayed wrong although the run waited longer to make up for the lost
+//! time, as described below.
 //!
 //! `Check::invalid` asks every violation for the time that it waited, so no checker can bypass this rule.
 //!
@@ -90,6 +91,7 @@ fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
 /// recovery then gets only the rest of its limit, so most of that deadline has passed during the
 /// load.
 fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
+    // A breakdown records that the system did not work after a round, and how long the run waited.
     let Breakdown { time, .. } = record.course.breakdown.as_ref()?;
     if check.kind != Some(FailureKind::NoRecovery)
         || record
@@ -104,12 +106,13 @@ fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instan
     Some(origin + time.start..origin + time.end)
 }
 
-/// Adds to an anomaly the time that its final reads had to become right. The course shows that
-/// deadline, and the history does not.
+/// Adds to an anomaly the time that its final reads had to become right. The run's observations
+/// (`course`) show that deadline, and the history does not.
 pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
     let Some(FailureKind::Anomaly(anomaly)) = &check.kind else {
         return;
     };
+    // The arms are in order of precedence. Only the third looks at the digests.
     check.waited = match course.digests {
         // More time would not have undone a value that no client wrote, or a repeated job.
         _ if matches!(anomaly, Anomaly::UnexpectedValue | Anomaly::RepeatedJob) => Waited::Never,

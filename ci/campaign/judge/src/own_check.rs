@@ -64,6 +64,8 @@ fn to_check(answer: CheckerAnswer, limit: Duration) -> Check {
         CheckerAnswer::Invalid(text) => {
             let says = first_line(&text, "The checker exited with 1, and gave no explanation.");
             let witness = json!({ "explanation": text });
+            // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot
+            // excuse it.
             let check = Check::invalid(
                 OWN_CHECK,
                 &says,

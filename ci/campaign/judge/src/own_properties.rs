@@ -16,8 +16,8 @@ use tribunal_workload::Judge;
 
 use super::traces;
 
-/// Returns the check, or `None` for a system without properties of its own. If nothing else checks
-/// the run, there is a check even then.
+/// Returns this checker's result, or `None` for a system without properties of its own. If nothing
+/// else checks the run, there is a result even then.
 pub async fn check(
     plan: &Plan,
     course: &Course,
@@ -47,7 +47,9 @@ pub async fn check(
         )));
     }
 
-    // The properties for the end apply only to a run that was healed, recovered and finished.
+    // Some properties must hold after every step, and others only in the end, when faults and
+    // requests have stopped. The latter apply only to a run that was healed, recovered and
+    // finished.
     let has_end = course.is_healed() && course.recovered.is_some() && !course.has_ended_early();
     let which = match has_end {
         true => RunProperties::All,
@@ -60,8 +62,9 @@ pub async fn check(
         Err(error) => return Ok(Some(gave_up(error.to_string()))),
     };
 
-    // Drop a violation at the end if the run's own wait saw those properties hold. This pass may
-    // have had no time for that very state.
+    // After the heal, the run has waited until the traces showed the properties for the end. If
+    // they did, drop a violation at the end. This pass over the traces cannot check every state,
+    // and may have skipped the one in which they held.
     findings
         .violation
         .take_if(|it| it.step.is_none() && course.has_met_ends);
@@ -93,6 +96,7 @@ fn without_violation(
     is_only_judge: bool,
     why_untested: impl Fn(&ObservedProperty) -> &'static str,
 ) -> Check {
+    // `set_aside` is the reason why a property cannot be checked on a run.
     let (checked, unchecked): (Vec<_>, Vec<_>) =
         (findings.properties.iter()).partition(|it| it.is_tested && it.set_aside.is_none());
 
@@ -124,6 +128,7 @@ fn describe_steps(findings: &RunFindings) -> String {
         let [checked, all] = [findings.checked_steps, findings.steps].map(with_commas);
         text = format!("in {checked} of {all} steps");
     }
+    // Some protocols run a fresh, independent instance for each key.
     if findings.instances > 0 {
         text += &format!(" of {}", plural(findings.instances, "instance"));
         let has_end = |it: &ObservedProperty| it.is_of_end() && it.is_tested;
@@ -144,6 +149,8 @@ fn describe_violation(violation: &RunViolation, folder: &RunFolder) -> Check {
     } = violation;
     let place = instance.map_or_else(String::new, |it| format!(" in instance {it}"));
 
+    // A violation at the end rests on the wait for those properties, which is part of the phase
+    // `Digests`.
     let (when, waited) = match step {
         Some((node, line)) => {
             let trace = shell_path(&trace_of(folder.shown(), node.0));

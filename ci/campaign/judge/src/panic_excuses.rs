@@ -1,8 +1,8 @@
 //! Finds the parts of a node's log in which a panic is excused.
 //!
 //! A node may panic over damaged files, over calls that failed, and if it expects to be restarted.
-//! Such a cause excuses only the panics during its own time. The run then shows that the node
-//! serves without it.
+//! Such a cause excuses only the panics during its own time. Once the cause is gone, the node must
+//! serve again like any other.
 
 use std::ops::Range;
 use std::path::Path;
@@ -47,6 +47,7 @@ fn excused_parts(plan: &Plan, record: &RunRecord, node: Node, folder: &Path) -> 
         let [ahead, ago] = [at - now, now - at].map(|it| it.as_millis() as u64);
         (now_ms + ahead).saturating_sub(ago)
     };
+    // The log's index records how large the file was at which time.
     let growth = log_index::read(folder).remove(Path::new("log"));
 
     let mut parts = Vec::new();
@@ -94,6 +95,7 @@ fn excused_times(plan: &Plan, record: &RunRecord, node: Node, now: Instant) -> V
 fn may_end(fault: &FaultReport, node: Node) -> bool {
     let has_failing_calls = fault.fault.info().ends == ExitEffect::Maybe && may_have_hit(fault);
     fault.targets.contains(&node_name(node))
+        // `PUT_BACK` records that the node refused its damaged file, and got the original back.
         && (has_failing_calls || fault.evidence.facts.contains_key(PUT_BACK))
 }
 
@@ -101,8 +103,9 @@ fn may_end(fault: &FaultReport, node: Node) -> bool {
 pub fn may_have_hit(fault: &FaultReport) -> bool {
     match fault.outcome {
         Outcome::Skipped => false,
-        // Tribunal sees each call that a disk fails and each file that it damages, but not each file that
-        // a node cannot open.
+        // Tribunal sees each call that a disk fails and each file that it damages. A fault with the
+        // scope `Files` limits the files that a node can open, and Tribunal does not see those
+        // failures.
         Outcome::Installed => fault.effective || fault.fault.info().strikes == FaultScope::Files,
         Outcome::Indeterminate => true,
     }

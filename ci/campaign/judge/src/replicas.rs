@@ -18,6 +18,9 @@ use tribunal_terminal::units::HumanTime;
 
 /// Returns the check, or `None` if the replicas were not compared.
 pub fn check(course: &Course) -> Option<Check> {
+    // `Equal` and `Different` compare hashes at the same log position. `Agree` and `Disagree` are
+    // for systems without positions. `Waited` names the phase in which the run waited in vain, so
+    // that an overloaded host can excuse it.
     let mut check = match &course.digests {
         Digests::Skipped | Digests::NothingToCompare => return None,
         Digests::Equal(replicas) => {
@@ -54,6 +57,7 @@ pub fn check(course: &Course) -> Option<Check> {
 
     if check.verdict == Conclusion::Invalid {
         check.says = Some(format!("{}.", check.about));
+        // A replica that only lags has not diverged.
         if !matches!(course.digests, Digests::Behind(_)) {
             check.kind = Some(FailureKind::Anomaly(Anomaly::DivergedReplicas));
         }
@@ -100,7 +104,8 @@ fn check_lag(lag: &ReplicaLag, course: &Course) -> Check {
         stays.node, stays.applied, ahead.node, ahead.applied
     );
 
-    // Without a full recovery, the node may be waiting for a node that is gone, or for a leader.
+    // Unless all faults are healed and the cluster serves again, the node may be waiting for a node
+    // that is gone, or for a leader.
     if !course.is_well() {
         return undecided(shown);
     }

@@ -33,7 +33,7 @@ pub struct RoundChecker {
     limits: Limits,
     index: KeyIndex,
     /// The earliest time for the next check. `None` before the first check, which also covers the
-    /// contention.
+    /// many operations from the burst of contention before the load.
     next_check: Option<Instant>,
 }
 
@@ -48,8 +48,9 @@ impl RoundChecker {
         }
     }
 
-    /// Checks the round that has just ended. `refuted` are the keys for which the live check has
-    /// found no order. Errors are left to the check after the run.
+    /// Checks the round that has just ended. `refuted` are the keys for which the live check, which
+    /// follows the history event by event, has found no order. Errors are left to the check after
+    /// the run.
     pub fn check(&mut self, refuted: &BTreeSet<Value>) -> RoundFinding {
         match self.checker {
             Checker::Order(_) if refuted.is_empty() => RoundFinding::Nothing,
@@ -86,11 +87,15 @@ impl RoundChecker {
 
     fn check_new_keys(&mut self) -> anyhow::Result<RoundFinding> {
         let keys = self.index.update()?;
+        // `false` leaves the faults out of the history. Only a diagnosis needs them.
         let history = self.index.history_of(&keys, false)?;
+        // The two `None`s keep the history's own meaning of nil, and allow every algorithm.
         let judged = self
             .checker
             .judge(&history, None, None, self.limits.clone())?;
 
+        // `Behind` makes the run read these keys again, until they have their writes or a limit
+        // passes.
         Ok(match self.checker {
             // A queue may deliver the element again, and only draining it would tell.
             Checker::Drained | Checker::Delivered(_) if is_loss(&judged) => RoundFinding::Nothing,
@@ -104,6 +109,7 @@ impl RoundChecker {
             // was skipped.
             Checker::OffsetLog => RoundFinding::Nothing,
             _ => {
+                // These reads are checked, so leaving them out keeps later histories short.
                 self.index.forget_reads(&keys);
                 RoundFinding::Nothing
             }
@@ -114,11 +120,15 @@ impl RoundChecker {
     /// violations.
     fn classify(&mut self, refuted: &BTreeSet<Value>) -> anyhow::Result<RoundFinding> {
         let keys = &self.index.update()? & refuted;
+        // `true` includes the faults, for the diagnosis.
         let history = self.index.history_of(&keys, true)?;
         let judged = self
             .checker
             .judge(&history, None, None, self.limits.clone())?;
 
+        // `ends_at_rest` treats the last reads as final, so that nodes which differ there have
+        // diverged. If a diagnosis without that assumption finds only stale reads, one node may
+        // just be behind.
         let context = Context {
             ends_at_rest: true,
             ..Context::NONE

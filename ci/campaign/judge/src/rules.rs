@@ -2,6 +2,11 @@
 //!
 //! The first rule that fits decides. If it says invalid, the first of its excuses that holds makes
 //! the verdict unknown, and the evidence stays. A test generates the manual's tables from this one.
+//!
+//! The excuses are: a fault stayed in place (`NotHealed`), the system served again once the clients
+//! stopped (`CameBack`), a node may need an operator (`Damage`, `Reconfigured`), the host was too
+//! busy (`Overload`), the clients also fail on a fresh system without faults (`Control`), and the
+//! system does not claim to survive a fault (`Contract`).
 
 mod excuses;
 
@@ -102,7 +107,8 @@ pub const RULES: &[Rule] = &[
         "one operation fails for longer than the recovery limit, but it is one of your own operations, or it often failed before the first fault",
         Finding::Outage(Outage::DoubtfulOperation),
     ),
-    // The system did something wrong.
+    // The system did something wrong. A property "of the end" must hold once faults and requests
+    // have stopped.
     invalid(
         "your test command fails or times out",
         Finding::EvidenceOf(&[TESTS]),
@@ -217,7 +223,7 @@ impl<'a> Case<'a> {
         }
     }
 
-    /// Gives a check its final verdict.
+    /// Gives one checker's result its final verdict.
     pub fn decide(&self, check: Check) -> Check {
         let Some(rule) = RULES.iter().find(|it| self.fits(&it.fits, &check)) else {
             // Only a valid check should fit no rule. An unknown verdict would stay unknown, but the
@@ -227,7 +233,8 @@ impl<'a> Case<'a> {
             return check;
         };
 
-        // The rule itself may be milder than the check: a doubtful operation is only unknown.
+        // Verdicts sort as valid, unknown, invalid. Only the rule for `DoubtfulOperation` is milder
+        // than the result that it fits.
         let doubt = if rule.verdict < check.verdict {
             let why = format!(
                 "{}. A correct system may fail that operation too",
@@ -240,8 +247,8 @@ impl<'a> Case<'a> {
         match doubt {
             Some(Failure { kind, text }) => Check {
                 verdict: Conclusion::Unknown,
-                // Keep the headline beyond the contract, because reports of such a run show the
-                // violation too.
+                // Keep the headline if the excuse is a fault outside the contract, because reports
+                // of such a run show the violation too.
                 says: if kind == FailureKind::BeyondContract {
                     check.says
                 } else {

@@ -1,4 +1,6 @@
-//! Distinguishes a caller that has lost its connection from one that only calls now and then.
+//! Distinguishes a caller that has lost its connection from one that only calls now and then. A
+//! *caller* is a node that connects to another service. The module `edges` uses this to name the
+//! connections that may explain an outage.
 //!
 //! ```text
 //!   a heartbeat   |    |    |    |    |    |      its usual pause
@@ -35,6 +37,8 @@ pub fn has_broken_off(times: &BTreeSet<Instant>, record: &RunRecord) -> bool {
     let (timeline, faults) = (&record.timeline, &record.course.faults);
     let in_history = |at: Instant| at.saturating_duration_since(timeline.origin);
     let end_of = |last| Some(in_history(timeline.time_of(Phase::Load..=last)?.end));
+    // `MinorityDown` is the last phase with clients under faults, and `Digests` is the last phase
+    // before the nodes stop.
     let (Some(load_end), Some(run_end)) = (end_of(Phase::MinorityDown), end_of(Phase::Digests))
     else {
         return false;

@@ -17,7 +17,8 @@ pub enum Streamed {
     Registers(Box<PackedHistory>),
 }
 
-/// Returns the specification of a checker, if that checker takes packed events.
+/// Returns the specification of a checker, if that checker can read a `PackedHistory`, the compact
+/// form for registers.
 pub fn register_spec(checker: Checker) -> Option<Spec> {
     match checker {
         Checker::Order(spec @ (Spec::Register | Spec::CasRegister | Spec::Kv)) => Some(spec),
@@ -41,7 +42,9 @@ impl Streamed {
     }
 
     /// Checks the history. Returns `None` in place of an error, because only a whole history knows
-    /// the place of a mistake.
+    /// the place of a mistake. `nil` overrides the header's meaning of a read of nil.
+    /// `on_violation` is called as soon as a violation is certain, before the counterexample is
+    /// built.
     pub fn judge(
         &self,
         checker: Checker,
@@ -52,6 +55,8 @@ impl Streamed {
     ) -> Option<CheckerReport> {
         match (self, checker) {
             (Streamed::Transactions(file, _), Checker::Level(level)) => {
+                // A streamed file keeps no events, so the counterexample gets its lines from
+                // `excerpt`.
                 of_transactions_with_notice(
                     &file.transactions,
                     level,

@@ -39,11 +39,13 @@ pub fn summarize(
     let load = phases.iter().find(|phase| phase.phase == Phase::Load);
 
     let mut notes = notes::collect(plan, folder.absolute(), record, live, load);
+    // The terminal always shows a `Telling` note in full.
     notes.extend(overload::shortage_note(&checks, record).map(RunNote::Telling));
     notes.extend(notes::note_on_refused_cas(plan, &checks).map(RunNote::Telling));
 
     // A background worker serves no client, so only its silence shows that it has lost its
-    // connections.
+    // connections. If the cluster did not recover, the check of liveness names the silent
+    // connections instead.
     let stack = plan.system.info.stack();
     if course.recovered.is_some() {
         let silent = NodeEdges::of(&plan.system.info, record).describe_silent();
@@ -58,7 +60,7 @@ pub fn summarize(
     }
 
     let finished_jobs = Vec::from_iter(record.nodes.finished_jobs.keys().copied());
-    // A flood ends the run early, and explains every gap.
+    // A flood of messages between the nodes ends the run early, and explains every gap.
     let untested = match course.flood {
         Some(_) => Vec::new(),
         None => coverage::find_gaps(plan, &faults, &edges, &finished_jobs),
@@ -130,6 +132,8 @@ pub fn summarize(
 /// Returns the command that replays a run. Empty if the clients were the user's own, which no
 /// replay can bring back.
 fn replay_command(plan: &Plan, folder: &RunFolder) -> String {
+    // A plan without a workload and tests is that of `tribunal up`, where the user brings the
+    // clients.
     if !plan.has_clients() {
         return String::new();
     }

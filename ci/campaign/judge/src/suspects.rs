@@ -29,6 +29,8 @@ pub fn fit_to_rounds(
     faults: &[TimedFault],
 ) {
     let wrong = Duration::from_nanos(trail.wrong_from());
+    // A lapse is a kind of operation that failed for longer than the recovery limit. It has no
+    // keys, so go back to the last recovery.
     let right = match keys {
         // `None` sorts first, so a key that was never read back leaves the trail as it is.
         Some(keys) => keys
@@ -52,6 +54,7 @@ pub fn fit_to_rounds(
     if let Some(start) = starts.rfind(|it| *it <= wrong)
         && trail.rank(faults.to_vec()).is_empty()
     {
+        // Undo the narrowing above, and widen the trail to the start of its round.
         trail.clear_until(0);
         trail.window.start = trail.window.start.min(start.as_nanos() as u64);
     }
@@ -66,7 +69,9 @@ fn last_read_back(key: &Value, before: Duration, course: &Course) -> Option<Dura
 }
 
 /// Returns the round to blame, with the other suspects. `None` if the violation has no time, or
-/// came before the first round. If it `is_in_history`, its leads begin with its evidence.
+/// came before the first round. `leads` has the period around the violation, and the faults in it,
+/// ranked. If the violation `is_in_history`, that period begins with the first operation of its
+/// counterexample.
 pub fn find_failed_round(
     course: &Course,
     leads: Option<&Circumstances>,
@@ -148,8 +153,8 @@ fn final_breakdown_ms(course: &Course) -> Option<u64> {
     Some(began_ms)
 }
 
-/// Returns the last fault between a round and this time. The `minority-down` that a run adds to a
-/// campaign file's scripts has no round.
+/// Returns the last fault between a round and this time. A run may add `minority-down`, which keeps
+/// a few nodes broken, to a campaign file's scripts. That fault has no round.
 fn fault_after_round<'a>(
     course: &'a Course,
     round: &RoundReport,

@@ -87,6 +87,7 @@ fn check_open(waited: Duration, open: &OpenTxns, about: String) -> Check {
 }
 
 fn describe_blocked(blocked: &BlockedTxns) -> String {
+    // The intervals are sorted with the longest first.
     let longest = blocked.intervals.first().and_then(|it| {
         let length = it.until_ns?.saturating_sub(it.from_ns);
         Some(HumanTime::nanos(length))

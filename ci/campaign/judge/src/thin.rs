@@ -1,6 +1,6 @@
 //! Finds the reasons why a run tested too little: nothing took effect under faults, a node only
-//! returned errors, or the cluster was down most of the time. The load was extended while that
-//! held, and more time did not help.
+//! returned errors, or the cluster was down most of the time. The run has already extended its load
+//! for these reasons, and more time did not help.
 
 use tribunal_catalog::SystemInfo;
 use tribunal_nemesis::node_name;
@@ -20,8 +20,9 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (course, meter) = (&record.course, &record.clients.meter);
     let mut reasons = Vec::new();
 
-    // The faults of a steered run are short and late by design, and the soak has other runs. A script
-    // says itself what must succeed.
+    // In a steered run, a soak has written the schedule. Its faults are short and late by design,
+    // and the soak has other runs. The scripts of a playlist come from a file, and say themselves
+    // what must succeed.
     let needs_success = !plan.load.workload.has_only_tests()
         && !plan.series.is_steered()
         && plan.faults.playlist.is_none();
@@ -38,6 +39,8 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     reasons.extend(course.uptime.as_ref().and_then(outages::downtime_failure));
 
     let (info, workload) = (&plan.system.info, plan.load.workload);
+    // `unanswered` is set once the final reads have taken place, so every node has had its chance
+    // to serve.
     if let Some(missed) = &course.unanswered
         && untested::must_every_node_serve(info, workload)
     {
@@ -49,6 +52,7 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
 
 /// Returns whether an operation could have taken effect under a fault, and none did.
 pub fn lacks_success_under_faults(system: &SystemPlan, record: &RunRecord) -> bool {
+    // The list is empty if any fault had a success, or if no fault allowed one.
     !untested::untested_faults(system, &record.clients.exposure, &record.course.faults).is_empty()
 }
 
@@ -57,7 +61,8 @@ fn nodes_that_only_fail(
     workload: &WorkloadInfo,
     meter: &LoadMeter,
 ) -> Vec<Failure> {
-    // Suggest `standbys` only if another node has served, and there is a manifest to edit.
+    // A standby refuses all clients while another node serves. Suggest `standbys` only if another
+    // node has served, and there is a manifest to edit.
     let has_primary = meter.by_node().values().any(|it| it.successes > 0);
     let hint = match info.client_service() {
         Some(service) if has_primary => {
@@ -86,6 +91,8 @@ fn nodes_that_stopped_serving(missed: &[MissedReads], meter: &LoadMeter) -> Vec<
     let followers = meter.last_responses.followers();
     for reads in missed.iter().filter(|reads| reads.refused) {
         let answers = meter.by_node().get(&reads.node);
+        // A node that has lost the leadership rightly refuses, and sends its clients to the new
+        // leader.
         if answers.is_some_and(|it| it.successes > 0) && !followers.contains(&reads.node) {
             let node = node_name(reads.node);
             let error = reads.why.as_deref().unwrap_or_default();

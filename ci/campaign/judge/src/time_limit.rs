@@ -38,6 +38,7 @@ impl CheckerDeadline {
         thread::spawn(move || {
             let waited = cancelled.recv_timeout(left.saturating_add(CHECK_GRACE));
             if waited == Err(RecvTimeoutError::Timeout) {
+                // Ask every checker in this process to stop.
                 checkers::request();
             }
         });
@@ -51,7 +52,8 @@ pub fn are_checkers_stopped() -> bool {
     checkers::is_requested()
 }
 
-/// Reports the violation that the live checker saw, if a limit kept the final check from finding it again.
+/// Reports the violation that was seen while the history was recorded, if a limit kept the final
+/// check from finding it again.
 pub fn refute_undecided(check: &Check, LiveViolation { key, event }: &LiveViolation) -> Check {
     let place = match key {
         None => format!("event {event}"),
@@ -62,7 +64,9 @@ pub fn refute_undecided(check: &Check, LiveViolation { key, event }: &LiveViolat
          `verify` finds in the run's folder."
     );
 
+    // `prefix` is the part of the history, up to this event, that no order explains.
     let witness = json!({ "explanation": says, "prefix": { "last": event } });
+    // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
     let refuted = Check::invalid(
         check.checker,
         &check.about,

@@ -57,8 +57,9 @@ pub async fn check(
     }))
 }
 
-/// Turns the verdict on traces into a check. Changed data next to a node's journal is a violation,
-/// unless a fault has damaged files.
+/// Turns the verdict on traces into a check. A node also stores data outside its journal, and its
+/// trace shows if that data came back changed. That is a violation, unless a fault has damaged
+/// files.
 fn to_check(judged: &TraceVerdict, about: String, faults: &[FaultReport]) -> Check {
     let has_damage = faults.iter().any(|fault| fault.damage.is_some());
     let damaged = judged.nodes.iter().find(|(_, tally)| tally.damaged > 0);

@@ -1,4 +1,6 @@
-//! Writes notes on faults that took effect, but that the clients hardly met.
+//! Writes notes on faults that took effect, but that the clients hardly met. An operation *meets* a
+//! fault if it is sent to an affected node during the fault, or after the node's restart. A
+//! `ThinNote` says that a run tested something too little.
 
 use std::collections::BTreeMap;
 
@@ -44,6 +46,7 @@ fn note_on(kind: FaultKind, all: u64, ok: u64) -> Option<ThinNote> {
 /// Returns a phrase for when an operation meets such a fault. `None` if the fault does not hit
 /// nodes.
 fn describe_exposure(kind: FaultKind) -> Option<String> {
+    // A request to the cluster, such as a change of members, leaves processes and links untouched.
     if kind.is_asked_for() {
         return None;
     }

@@ -11,6 +11,7 @@ use super::circumstances::describe_fault_before;
 
 /// Returns a violation if the user's tests have reported a failure.
 pub fn check_tests(course: &Course) -> Option<Check> {
+    // `orders` records what the user did and reported. Only `tribunal up` sets it.
     let orders = course.orders.as_ref()?;
     let headline = orders.failures.first()?.lines().next().unwrap_or_default();
 
@@ -25,6 +26,7 @@ pub fn check_tests(course: &Course) -> Option<Check> {
     let fault = describe_fault_before(&course.faults, orders.time.end);
     let says = format!("A test failed: {}. {fault}", headline.trim_end_matches('.'));
     let says = FailureKind::TestFailed(headline.to_owned()).because(says);
+    // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
     Some(Check::invalid(TESTS, about, witness, shown, Waited::Never).saying(says))
 }
 

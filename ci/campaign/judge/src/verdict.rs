@@ -1,4 +1,7 @@
 //! Runs every checker that applies to a run.
+//!
+//! The *history* has the clients' operations. The *record* has everything else that happened, and
+//! its `course` has the outcome of each phase.
 
 use tribunal_checker::Checker;
 
@@ -61,8 +64,8 @@ pub async fn judge_run(
     checks.extend(live::check_early_end(&record.course, &checks));
     invariants::rank(&mut checks);
 
-    // Deciding by the rules is the only step that can change a verdict. The later steps only add
-    // words.
+    // Deciding by the table in `rules.rs` is the only step that can change a verdict. The later
+    // steps only add words, such as the *leads*: faults and log lines that may point to the cause.
     let case = Case::new(plan, record);
     let mut checks = Vec::from_iter(checks.into_iter().map(|it| case.decide(it)));
     limits::name_limits(&mut checks, plan, &record.course);
@@ -118,6 +121,8 @@ async fn check_consistency(
         services: &services,
     };
 
+    // Durability is judged by the final reads. `unanswered` is set once those have taken place,
+    // even if its list is empty.
     let needs_durability = plan.checks.has_weaker_model() && record.course.unanswered.is_some();
     let HistoryChecks {
         mut consistency,
@@ -140,7 +145,9 @@ async fn check_consistency(
 
     // Lost data is the worse finding, so it comes first.
     let mut checks = Vec::from_iter(durability.into_iter().chain([consistency]));
-    // Under a weaker model, only durability waits for reads.
+    // If the run repeated its final reads until a limit, tell the first check so, because an
+    // overloaded host may excuse a missed limit. Under a weaker model, only durability depends on
+    // that wait.
     if checks[0].checker == DURABILITY || !plan.checks.has_weaker_model() {
         overload::note_wait_for_reads(&mut checks[0], &record.course);
     }

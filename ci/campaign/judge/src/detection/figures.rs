@@ -23,6 +23,7 @@ const TITLES: [&str; 8] = [
 #[derive(Clone, Copy, Serialize, Deserialize)]
 pub struct DetectorPromise {
     pub within_ms: u64,
+    /// True if a node's opinion of another node does not depend on third nodes.
     pub pairwise: bool,
 }
 
@@ -36,9 +37,10 @@ pub struct DetectionStats {
     /// node did.
     pub first: Vec<u64>,
     pub last: Vec<u64>,
-    /// The number of pairs of nodes that could be checked.
+    /// The number of pairs of a watching node and a failed node that could be checked.
     pub judged: u64,
-    /// The number of pairs without responses at the right time.
+    /// The number of pairs whose watching node gave no usable response between its deadline and the
+    /// heal.
     pub unasked: u64,
     /// The lengths of the false suspicions that began during such a fault.
     pub mistakes: Vec<u64>,

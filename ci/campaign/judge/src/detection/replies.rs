@@ -31,6 +31,7 @@ pub fn replies(events: &[Event]) -> Replies {
         let (Kind::Ok, Some(asked)) = (event.kind, asked.get(&process)) else {
             continue;
         };
+        // The key of such a request is the node that is asked.
         let node = event.key.as_ref().and_then(node_number);
         if let (Some(node), Value::List(names)) = (node, &event.value) {
             answers.entry(node).or_default().push(NodeReply {

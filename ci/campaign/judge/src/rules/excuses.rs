@@ -61,6 +61,8 @@ impl Excuse {
 
     /// Returns the reason for an unknown verdict, if this excuse holds.
     pub(super) fn apply(self, check: &Check, case: &Case<'_>) -> Option<Failure> {
+        // `course` holds the observations of the run. `case.unpromised` lists its kinds of fault
+        // that are outside the contract.
         let course = &case.record.course;
         match self {
             Excuse::NotHealed => find_unhealed(course),
@@ -113,7 +115,8 @@ fn find_lasting_fault(
     may_last: fn(&FaultReport) -> bool,
 ) -> Option<Failure> {
     // For a hung node or failing operations, consider every fault of the run. A node may come upon
-    // old damage at any restart, and then wait or only read.
+    // old damage at any restart, and then wait or only read. For any other outage, such as failing
+    // reads, consider only the faults since the system last recovered from a round.
     let course = &case.record.course;
     let since = match Outage::of(case.plan, course)? {
         Outage::HungNode | Outage::Operation => Duration::ZERO,
@@ -128,6 +131,7 @@ fn find_lasting_fault(
 }
 
 fn may_have_damaged(fault: &FaultReport) -> bool {
+    // `Maybe` marks the faults that make a node's system calls fail.
     let can_damage =
         fault.fault.info().ends == ExitEffect::Maybe || fault.fault == FaultKind::Damage;
     can_damage && may_have_hit(fault)
@@ -137,6 +141,8 @@ fn may_have_damaged(fault: &FaultReport) -> bool {
 /// have changed something.
 fn can_reconfigure(fault: &FaultReport) -> bool {
     let kind = fault.fault;
+    // `Cluster` is a request such as a change of members. `Anything` is a fault that the manifest
+    // defines with its own commands.
     matches!(
         kind.info().strikes,
         FaultScope::Cluster | FaultScope::Anything
