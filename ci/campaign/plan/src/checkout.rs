@@ -112,8 +112,10 @@ impl CampaignPaths {
         let mut roots = roots.chain(folder.ancestors());
         let mut found = roots.find(|it| self.is_checkout(it));
 
-        // For a copy of the file, fall back to the working folder. The written path would make the
-        // commands of its steps run in some folder above the copy.
+        // A run's own campaign file has a schedule next to it, and a file without one is a copy.
+        // For a copy, fall back to the working folder. The commands in its scenarios would
+        // otherwise run at the written relative path, such as `../..`, which now leads to an
+        // unrelated folder.
         let is_copy = !folder.join(SCHEDULE).exists();
         if is_copy && self.test.is_empty() && self.system_file().is_none() {
             found = found.or(Some(current));

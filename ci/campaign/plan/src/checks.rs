@@ -29,7 +29,8 @@ const DETECTION_SLACK: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct CheckPlan {
-    /// The judge of the workload, adjusted to `level` and `spec`.
+    /// The way in which the results are checked, adjusted to `level` and `spec`. Usually that is a
+    /// checker of the history, but it may also be the user's tests.
     pub judge: Judge,
     /// The isolation level, if it is not the workload's own.
     pub level: Option<String>,
@@ -66,6 +67,7 @@ impl CheckPlan {
 
         let has_regular_sets = workload.is_set() && spec.as_deref() == Some(REGULAR);
         let stop_on_invalid = options.stop_on_invalid.unwrap_or(false);
+        // Regular sets have a live check of their own, which `judge` does not show.
         if stop_on_invalid && !has_regular_sets {
             check_live_checking(judge, info, load)?;
         }
@@ -205,6 +207,9 @@ fn check_live_checking(judge: Judge, info: &SystemInfo, load: &LoadPlan) -> anyh
     }
 
     let name = judge.name();
+    // Without a live check, a test, a log line or an assertion can still stop the run.
+    // `shares_ports` is true if a manifest has programs that run on this host, whose output the run
+    // watches.
     if !load.has_tests && !info.shares_ports() {
         refuse!(
             "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
@@ -212,7 +217,8 @@ fn check_live_checking(judge: Judge, info: &SystemInfo, load: &LoadPlan) -> anyh
         );
     }
 
-    // In a network namespace, the outer process has already printed this.
+    // A run may start itself again inside a network namespace (`is_inside`). The outer process has
+    // then already printed this.
     if !is_inside() {
         eprintln!(
             "note: {name} is checked when the run is over, so only tests, logs and assertions can \
@@ -238,7 +244,7 @@ fn default_level(info: &SystemInfo, workload: &WorkloadInfo) -> Option<String> {
 }
 
 /// Returns the level to check, if the system promises `level`. Weaker workloads keep their own
-/// level, and a bank always has the same one.
+/// level. A bank gets snapshot isolation, the only level that its checker accepts.
 fn level_to_check(level: &str, usual: Judge) -> Option<String> {
     let level = match usual {
         Judge::History(Checker::Level(Level::StrictSerializable)) => level,
@@ -253,7 +259,8 @@ pub fn detection_limit(within: Duration) -> Duration {
     within + DETECTION_SLACK
 }
 
-/// Returns the time for which false suspicions may last after the heal.
+/// Returns the time for which false suspicions may last after the heal. The checker blames only a
+/// suspicion that lasts through the second half of this time.
 pub fn settle_time(within: Duration) -> Duration {
     2 * detection_limit(within)
 }

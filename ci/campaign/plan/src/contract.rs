@@ -28,8 +28,9 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 
 impl SystemPlan {
     /// Returns how many nodes each kind of fault may hit, according to the system's contract. The
-    /// budget also counts the nodes that are away under other faults. Faults that keep to it
-    /// therefore also keep to a `by-itself` limit.
+    /// budget also counts the nodes that are away under other faults. A contract may instead mark a
+    /// limit as `by-itself`, so that only faults of its own kind count. Faults within the budget
+    /// keep to such a limit too.
     pub fn fault_budget(&self) -> Budget {
         let limits = self.info.contract.limits();
         let limited = limits.filter(|(_, limit)| limit.extent != Extent::All);
@@ -100,10 +101,12 @@ impl SystemPlan {
     pub fn check_contract(&self, faults: &[FaultKind], draw: &FaultOptions) -> anyhow::Result<()> {
         let budget = self.fault_budget();
         if let Some(kind) = faults.iter().find(|kind| budget.of(**kind) == 0) {
+            // The error has no prefix, because no single value of a flag is to blame.
             return Err(self.refusal(*kind, ""));
         }
 
         for target in List::items(&draw.targets) {
+            // A part is a choice of nodes such as `leader` or `minority`, and not a name.
             let Some(part) = target.value.part() else {
                 continue;
             };
@@ -134,6 +137,7 @@ impl SystemPlan {
         faults: &[FaultKind],
         draw: &FaultOptions,
     ) -> anyhow::Result<()> {
+        // `alone` is the plan for a system of only that service, with the service's own contract.
         for (service, alone) in &self.services_alone() {
             let budget = alone.fault_budget();
             let is_named = |it: &&TargetArg| matches!(&it.value, TargetChoice::Named(name, _) if *name == service.name);
@@ -182,7 +186,8 @@ impl SystemPlan {
             return Err(self.refusal(fault.fault, &prefix));
         }
 
-        // The other faults are allowed. Check that the system must serve under the last one.
+        // The other faults are allowed. A schedule's `last` fault keeps a few nodes broken at the
+        // end, so check that the system must serve under it.
         let Some(last) = schedule.last.as_ref().filter(|last| !self.must_serve(last)) else {
             return Ok(());
         };
@@ -237,8 +242,9 @@ impl SystemPlan {
 
     /// Returns whether the other nodes promise to serve while these are gone.
     pub fn serves_without(&self, away: &[Node]) -> bool {
-        // A store that can spare a node helps only if the programs that use it turn to another
-        // node. A service with clients that promises nothing has not promised that either.
+        // Each service must be able to spare its nodes among `away`. Among several services, the
+        // one with clients must also have a `serves-without` of its own, even if it loses no node.
+        // A database that survives helps only if that service turns to another database node.
         self.services_alone().into_iter().all(|(service, alone)| {
             let has_promise = alone.info.contract.serves_without != Extent::None;
             alone

@@ -22,8 +22,8 @@ impl Deadlines {
         self.0
     }
 
-    /// Returns the short limit that replaces `service` after a crash: the verdict is clear, and the
-    /// node will not come back.
+    /// Returns the short limit that replaces `service` once a node has crashed by itself. Such a
+    /// crash is already a violation, and the node will not come back.
     pub fn after_crash(self) -> Duration {
         self.0 / 10
     }
@@ -39,8 +39,9 @@ impl Deadlines {
         self.0 / 30
     }
 
-    /// Returns the longest load of a control run. By default that is two minutes, since most rate
-    /// limits count by the minute.
+    /// Returns the longest load of a control run, which repeats a failed run's load on a fresh
+    /// system without faults. By default that is two minutes, since most rate limits count by the
+    /// minute.
     pub fn control(self) -> Duration {
         4 * self.0
     }
@@ -63,8 +64,8 @@ impl Deadlines {
         2 * self.overtime()
     }
 
-    /// Returns the time that a copy of a log may take to catch up at the end; usually 10 s, as in
-    /// Maelstrom.
+    /// Returns the time that a replica may take to catch up at the end of the workload `log`;
+    /// usually 10 s, as in Maelstrom.
     pub fn log_catch_up(self) -> Duration {
         self.0 / 3
     }

@@ -19,7 +19,7 @@ pub struct ObservedStart {
     pub times: BTreeMap<String, Duration>,
     /// The services that have something in their data folders.
     pub with_files: BTreeSet<String>,
-    /// The services whose containers have turned out to be jobs, and are done.
+    /// The services whose containers have done their work once and exited, as a migration does.
     pub finished: BTreeSet<String>,
 }
 

@@ -1,4 +1,5 @@
-//! Parses and checks the flag `--faults`, and the flags and fields that shape random faults.
+//! Parses and checks the flag `--faults`, and the flags and fields that shape random faults. The
+//! comment on each field of `FaultOptions` is its text in `--help`.
 //!
 //! A value may be for one kind of fault: `--targets kill:leader`, `--fault-lasts 1s,partition:3s`.
 
@@ -98,7 +99,9 @@ impl FaultOptions {
     }
 
     /// Removes the values that apply to none of `faults`. Returns each as the user would type it,
-    /// with the faults that it does apply to. A value that names no kind applies to `any`.
+    /// with the faults that it does apply to. A value that names no kind applies to `any`. Callers
+    /// pass `faults` again, or the default kinds if there are no faults, so that an error can
+    /// suggest some.
     pub fn remove_unused(
         &mut self,
         faults: &[FaultKind],
@@ -119,6 +122,7 @@ impl FaultOptions {
         };
         let named = |kind: Option<FaultKind>| kind.map_or(any.to_vec(), |kind| vec![kind]);
 
+        // `applies_to` also covers a system's own faults, which `kinds` leaves out.
         List::remove(&mut self.targets, |it| {
             !faults.iter().any(|kind| it.applies_to(*kind)) && is_unused("targets", it, it.kinds())
         });
@@ -153,7 +157,8 @@ impl FaultOptions {
     /// Copies these flags into the options from which a schedule is generated.
     pub fn apply_to(&self, options: &mut ScheduleOptions) {
         for target in List::items(&self.targets) {
-            // Skip named targets and edges, which apply to single services.
+            // Skip targets that name a service, a node or the connections between two services. The
+            // module `places` applies those to single services.
             let TargetChoice::Nodes(nodes) = target.value else {
                 continue;
             };
@@ -173,7 +178,8 @@ impl FaultOptions {
         options.crash_within = self.crash_within.map(u64::from);
         options.crash_lag = self.crash_lag.unwrap_or_default().0;
 
-        // A value without a kind is the default for all kinds.
+        // A value without a kind is the default for all kinds. Each entry of `paces` is a pair of
+        // the interval and the length for one kind.
         for paced in self.fault_interval.iter().flat_map(|paces| &paces.0) {
             match paced.fault {
                 None => options.interval = Some(paced.value.0),
@@ -215,6 +221,8 @@ impl FaultOptions {
 
         self.check_used(faults)?;
 
+        // An ordinal says at which of its outputs a node crashes. `--crash-within` only bounds the
+        // ordinals that are chosen at random.
         if let (Some(within), Some(choices)) = (self.crash_within, &self.crash_after)
             && choices.0.iter().all(|choice| choice.ordinal.is_some())
         {
@@ -269,7 +277,8 @@ pub enum FaultsArg {
     These(List<FaultKind>),
 }
 
-/// Replaces the name of each package of faults in a list with its faults.
+/// Replaces the name of each package in a list with its faults. A *package* is a name for several
+/// kinds, such as `packet`.
 fn expand_packages(text: &str) -> String {
     let words = text.split(',').map(str::trim);
     let words = words.map(|word| match faults_named(word) {

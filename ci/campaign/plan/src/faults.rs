@@ -1,5 +1,9 @@
 //! The part of a plan that says which faults a run has. They come from a schedule file, from
 //! scripts, from the user during the run, or are *drawn*: generated at random from the seed.
+//!
+//! A *script* is the steps of one scenario, and a *playlist* is a list of scripts. A *stack* is a
+//! system with named services, and an *edge* is the connections from one service to another. A
+//! *budget* says how many nodes each kind of fault may hit.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -70,9 +74,11 @@ pub struct FaultPlan {
     pub is_only_walk: bool,
     /// True if clients ignore their rate while a fault waits for an event.
     pub has_bursts: bool,
-    /// True if the campaign file asks for a check between faults, with `paced`.
+    /// True if the campaign file has `paced`: each fault waits until the system works again and has
+    /// been checked.
     pub asks_for_pace: bool,
-    /// The facts that the start has shown. `None` before the start.
+    /// The facts that the start of the system has shown, such as its connections. `None` before the
+    /// start.
     pub observed: Option<ObservedStart>,
     /// The services that the fault `clock` leaves out, each with the reason.
     pub without_clock: BTreeMap<String, String>,
@@ -199,6 +205,8 @@ impl FaultPlan {
     /// as a partition.
     fn add_held_links(&mut self, setting: DrawSetting<'_>) {
         let (kind, system) = (FaultKind::HELD_LINKS, setting.system);
+        // `alone` is one service as a system of its own. Its contract must allow the fault on all
+        // its nodes.
         let is_promised = |alone: &SystemPlan| alone.fault_budget().of(kind) >= alone.nodes.into();
         if self.is_default
             && self.has_scripts()
@@ -250,7 +258,9 @@ impl FaultPlan {
         let mut options = ScheduleOptions::new(&self.kinds.0, &known.roles, nodes, setting.time);
         self.draw.apply_to(&mut options);
 
-        // The contract limits the nodes that a fault may hit.
+        // The contract limits the nodes that a fault may hit (`with`), and the error of clocks. The
+        // faults in `once` run one command for the whole cluster, so they have no choice of
+        // targets.
         let promised = setting.system.fault_budget();
         options.budget.once = promised.once;
         if !self.is_beyond_contract {
@@ -278,6 +288,8 @@ impl FaultPlan {
 
     /// Like [`Self::schedule_options`], if the system has several services.
     pub(super) fn stack_options(&self, setting: DrawSetting<'_>) -> Option<StackOptions> {
+        // `Places` decides which services and edges get which kinds. A user who asks for all kinds
+        // also gets faults between the clients and their services.
         let places = Places {
             stack: setting.system.info.stack()?,
             kinds: &self.kinds.0,
@@ -432,6 +444,8 @@ impl FaultPlan {
             return time;
         }
         if let Some(options) = self.stack_options(setting) {
+            // Random faults need time to reach each place once. They may do without that if scripts
+            // give every kind its turns.
             let needs_round = !self.has_scripts() || self.has_unscripted_kinds();
             if needs_round && !self.draw.has_intervals() {
                 let seconds = options.time_for_round().as_secs_f64().ceil();
@@ -501,6 +515,8 @@ impl FaultPlan {
     fn supported_kinds(&self, setting: DrawSetting<'_>) -> anyhow::Result<List<FaultKind>> {
         let system = setting.system;
         let adapter = system.info.start(system.bug.as_deref(), system.tuning())?;
+        // The router relays single messages between the nodes. The switch is the virtual network,
+        // which sees every packet.
         let sees_messages = system.uses_router();
         let sees_packets = sees_messages || can_have_switch(system);
 
@@ -656,6 +672,8 @@ fn with_pace_of(workload: &WorkloadInfo, options: &UserOptions, time: Duration) 
 /// Makes partitions lose single messages. A message that is only held would arrive in the end, even
 /// if its sender forgot to send it again.
 fn with_cuts_for(info: &SystemInfo, kinds: &[FaultKind], mut draw: FaultOptions) -> FaultOptions {
+    // Only a system that sends each message as a line has single messages that the harness can
+    // drop. `Reset` drops them.
     if info.sends_lines() && kinds.contains(&FaultKind::Partition) {
         draw.cuts.get_or_insert(List(vec![Cut::Reset]));
     }

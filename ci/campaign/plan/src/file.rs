@@ -1,5 +1,8 @@
 //! Writes a plan as a campaign file, and reads it back. A run's folder keeps such a file, so that a
 //! replay does not depend on later defaults.
+//!
+//! A *script* is the steps of one `[[scenario]]`, and a plan's *playlist* is the list of its
+//! scripts.
 
 use std::num::NonZero;
 use std::path::{Path, PathBuf};
@@ -84,6 +87,8 @@ impl Plan {
             trace: false,
             ..self.system.clone()
         };
+        // `with_names` makes the system's own node names, such as `app-1`, apply within the
+        // closure.
         let mut usual = with_names(system.names(), || Plan::for_system(system, &main))?;
         usual.faults.kinds = List(
             self.faults
@@ -96,8 +101,8 @@ impl Plan {
         // In a file with scripts, maintenance is off by default.
         usual.load.maintenance = false;
 
-        // Clients hurry only for a trigger point. Without one, `bursts` has no effect and counts as
-        // a default.
+        // With `bursts`, clients ignore their rate while a fault waits for a trigger point. If no
+        // fault has one, the key has no effect and counts as a default.
         let mut defaults = usual.write_options(folder)?;
         let mut steps = self.faults.playlist.iter().flat_map(Playlist::steps);
         if steps.all(|step| step.fault().is_none_or(|it| it.after.is_none())) {
@@ -116,6 +121,9 @@ impl Plan {
 
     fn write_options(&self, folder: &Path) -> anyhow::Result<String> {
         let mut options = self.to_options();
+        // The scripts name all faults and have their own pace, so leave out the schedule and the
+        // options for random faults. `failed` is the share of rounds that failed when `shrink`
+        // measured it.
         if let Some(playlist) = &self.faults.playlist {
             options = UserOptions {
                 time: (!self.time.can_grow).then_some(self.time.length),
@@ -192,7 +200,8 @@ impl Plan {
             all_faults: faults.has_all_kinds.then_some(true),
             bursts: faults.has_bursts.then_some(true),
             paced: self.is_paced().then_some(true),
-            // The schedule already has the faults that the user asked for.
+            // `is_on_demand` is for `tribunal up`. The schedule already has the faults that the
+            // user asked for there.
             is_on_demand: false,
             beyond_contract: Some(faults.is_beyond_contract),
 

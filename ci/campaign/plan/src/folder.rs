@@ -30,7 +30,8 @@ use crate::checks::apply_spec;
 use crate::node_counts::NodesArg;
 use crate::scenarios::tables;
 
-/// The suffixes of the names of runs that are not named after a seed.
+/// The suffixes of the names of runs that are not named after a seed: a run that follows a path of
+/// the model checker, and one of `tribunal crashes`.
 pub const BY_PATH: &str = "path";
 pub const BY_CRASHES: &str = "crashes";
 const SEED: &str = "seed";
@@ -115,8 +116,8 @@ impl RunFolder {
         self.save_schedule(plan, schedule)
     }
 
-    /// Appends a script to a campaign file that already has scripts. An overnight run has too many
-    /// to write them all each time.
+    /// Appends a script, the steps of one `[[scenario]]`, to a campaign file that already has
+    /// scripts. An overnight run has too many to write them all each time.
     pub fn append_script(&self, script: &Script) -> anyhow::Result<()> {
         let path = self.absolute.join(CAMPAIGN);
         let file = File::options().append(true).open(&path);
@@ -285,7 +286,7 @@ impl CampaignOutline {
     }
 }
 
-/// Returns the judge of the run with this history: the `usual` one, at the run's level or
+/// Returns the way to check the run with this history: the `usual` one, at the run's level or
 /// consistency model.
 pub fn judge_of(history: &Path, usual: Judge) -> Judge {
     let run = match history.parent() {
@@ -312,6 +313,8 @@ fn last_number(out: &Path, system: &str) -> io::Result<u64> {
 fn run_number(name: &str, system: &str) -> Option<u64> {
     let rest = name.strip_prefix(system)?.strip_prefix('-')?;
     let (count, what) = rest.split_once('-')?;
+    // The suffix keeps the runs of another system apart, whose name may begin like this one's.
+    // Folders that end in `BY_CRASHES` are not counted.
     let is_run = what == BY_PATH || what.starts_with(SEED);
     count.parse().ok().filter(|_| is_run)
 }

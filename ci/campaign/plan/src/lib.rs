@@ -108,6 +108,7 @@ pub struct Plan {
     pub time: LoadTime,
     pub deadlines: Deadlines,
     pub checks: CheckPlan,
+    /// Says whether the run stands by itself, or is one of several, as in a soak.
     pub series: SeriesState,
 }
 
@@ -128,6 +129,7 @@ impl Plan {
     /// Builds the plan from the user's options, or says why they cannot work.
     pub fn resolve(options: &UserOptions) -> anyhow::Result<Plan> {
         let system = SystemPlan::resolve(options)?;
+        // Make the system's own node names, such as `app-1`, apply while the options are parsed.
         with_names(system.names(), || Plan::for_system(system, options))
     }
 
@@ -138,11 +140,14 @@ impl Plan {
         let requested = LoadTime::requested(options, workload)?;
 
         let load = LoadPlan::resolve(options, &system, workload, requested.length)?;
+        // `draw_setting` bundles the inputs for random faults: the system, the length of the load,
+        // and the seed.
         let faults = FaultPlan::resolve(options, workload, requested.draw_setting(&system, seed))?;
         let time = requested.with_room_for(&faults, &system, seed);
         let checks = CheckPlan::resolve(options, &system.info, &load)?;
 
-        // In a network namespace, the outer process has already printed this warning.
+        // Warn if `run` is not known to reveal this seeded bug. In a network namespace, the outer
+        // process has already done so.
         if let Some(bug) = &system.bug
             && !is_inside()
         {
@@ -159,6 +164,7 @@ impl Plan {
             checks,
             series: SeriesState::Alone,
         };
+        // Give the main built-in protocols harsher defaults, such as frequent snapshots.
         Ok(plan.with_stress(options))
     }
 
@@ -218,6 +224,7 @@ impl Plan {
     /// Returns the time that the system may take to work again after a heal: at least four election
     /// timeouts.
     pub fn recovery_limit(&self) -> Duration {
+        // `blocked_after` is two election timeouts.
         self.deadlines
             .service()
             .max(self.system.promised_recovery())

@@ -1,4 +1,5 @@
-//! The key `limits` of a campaign file, for a system whose manifest is shipped or belongs to others.
+//! The key `limits` of a campaign file. It overrides the manifest's time limits, such as those for
+//! a start and a recovery. That helps with a system whose manifest is shipped or belongs to others.
 
 use serde::Deserialize;
 use tribunal_adapter::manifest_schema::LimitsTable;

@@ -22,8 +22,8 @@ use super::{UserOptions, variety};
 
 // The help of each flag repeats its default, and a test compares them.
 pub const DEFAULT_RATE: f64 = 500.0;
-/// The default rate of `jobs`. Most of its operations only poll, and take processor time from the
-/// workers.
+/// The default rate of the workload `jobs`, which tests a job queue. Most of its operations only
+/// poll, and take processor time from the workers.
 const JOBS_RATE: f64 = 100.0;
 const DEFAULT_PATIENCE: Time = Time(Duration::from_millis(250));
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(5));
@@ -42,7 +42,8 @@ const CLIENTS_MIN: u16 = 6;
 const DEFAULT_TEST_TIMEOUT: Time = Time(Duration::from_secs(60));
 
 /// The default number of executions at once. A test that was written for a cluster of its own may
-/// disturb a copy of itself, but the drivers of a template are meant to run together.
+/// disturb a copy of itself. The commands of a *template*, a folder of tests in the form of
+/// Antithesis, are meant to run together.
 const DEFAULT_PARALLEL: u16 = 1;
 const TEMPLATE_PARALLEL: u16 = 3;
 
@@ -64,6 +65,8 @@ pub struct LoadPlan {
 
     pub concurrency: u16,
     pub rate: f64,
+    /// The time after which another client takes over. The slow operation stays open until
+    /// `timeout`.
     pub patience: Time,
     pub timeout: Time,
     /// True if clients retry. `None` leaves that to
@@ -79,6 +82,7 @@ pub struct LoadPlan {
     pub zipf: Option<bool>,
 
     pub sizes: Sizes,
+    /// The length of the burst of contention before the load. Zero if there is none.
     pub pressure: Time,
     pub maintenance: bool,
 
@@ -120,6 +124,7 @@ impl LoadPlan {
             || test_table(info).is_some_and(has_own_tests)
             || info.has_templates();
 
+        // `is_on_demand` is true under `tribunal up`, which runs no tests itself.
         let load = LoadPlan {
             workload,
             unsupported: unsupported_operations(info, workload),
@@ -177,6 +182,8 @@ impl LoadPlan {
         } else {
             0
         };
+        // A weaker consistency model is hard to decide unless no register gets the same value
+        // twice.
         (self.workload.make)(LoadParams {
             seed: seed ^ WORKLOAD_STREAM,
             nodes: system.client_nodes(),
@@ -270,6 +277,8 @@ pub fn choose_workload(
     let chosen = *lookup::find(NameKind::Other("workload"), name, &workloads, |it| it.name)?;
 
     if let ObjectKind::Custom(object) = chosen.object {
+        // Warn if all operations of this protocol are in one history, which may take too long to
+        // check.
         tribunal_workload::custom::note_single_history(object);
     }
     if info.supports(chosen) {
@@ -280,6 +289,7 @@ pub fn choose_workload(
     // system.
     let is_offered = |workload: &&&WorkloadInfo| {
         let is_custom = matches!(workload.object, ObjectKind::Custom(_));
+        // The workload that only runs the user's tests is offered only where it is the default.
         let lacks_tests = workload.has_only_tests() && info.workload != workload.name;
         info.supports(workload) && !(is_custom && info.file().is_some()) && !lacks_tests
     };
@@ -373,6 +383,7 @@ fn unsupported_operations(info: &SystemInfo, workload: &WorkloadInfo) -> Vec<&'s
         None => true,
     };
     let optional = workload.optional.iter().copied();
+    // A system's conventions may also rule out variants of operations that it otherwise has.
     let variants = info.conventions.unsupported_operations.iter().copied();
     optional
         .filter(|f| !is_supported(f))

@@ -1,4 +1,5 @@
-//! The flag `--nodes`: one number, or one for each of some services.
+//! The flag `--nodes`: one number, or one for each of some services. A *stack* is the services of a
+//! system. The *lasting* ones run all the time, unlike those that run once during the start.
 
 use std::fmt;
 use std::str::FromStr;
@@ -144,6 +145,7 @@ impl de::Visitor<'_> for NodesVisitor {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<NodesArg, E> {
+        // A file must write a plain number without quotes. Only the form `app=3` is a text.
         if !text.contains('=') {
             return Err(E::invalid_type(de::Unexpected::Str(text), &self));
         }

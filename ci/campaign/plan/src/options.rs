@@ -1,4 +1,5 @@
 //! The options that the user gave, as flags or in a campaign file. Each has the same name in both.
+//! The comment on each field is its text in `--help` or in the manual.
 
 use std::error::Error;
 use std::num::NonZero;
@@ -291,6 +292,8 @@ impl UserOptions {
                 .and_then(SavedReport::of_run)
                 .map(|it| it.system);
         }
+        // The paths of the system and the tests may be from another host. If they do not exist,
+        // look for them here.
         options.relocate_missing(&working_folder());
         options.version.get_or_insert(FileVersion::First);
 
@@ -365,6 +368,7 @@ impl UserOptions {
             let at = table.get("contract").map(|value| value.span().start);
             return Err(TomlError { what, at });
         }
+        // Refuse a key that can have no effect, such as `repeat` without scenarios.
         if let Some((key, why)) = find_idle_key(&options) {
             return Err(TomlError {
                 what: why.to_owned(),
@@ -438,6 +442,7 @@ impl UserOptions {
         }
 
         if let Some(FaultsArg::These(faults)) = &self.faults {
+            // The second list has the kinds that a value without a kind applies to.
             file.draw.remove_unused(&faults.0, &faults.0);
             file.all_faults = None;
         }

@@ -21,6 +21,7 @@ use super::types::List;
 pub struct Places<'a> {
     pub stack: &'a Stack,
     pub kinds: &'a [FaultKind],
+    /// The flags that shape the drawing of random faults, such as `--targets`.
     pub draw: &'a FaultOptions,
     /// The facts that the start has shown. `None` before the start.
     pub observed: Option<&'a ObservedStart>,
@@ -41,6 +42,7 @@ impl Places<'_> {
         info: &SystemInfo,
         mut options: ScheduleOptions,
     ) -> ServiceOptions {
+        // Lasting services run all the time, unlike those that run once during the start.
         options.has_other_services = self.stack.lasting_services().count() > 1;
         options
             .faults
@@ -66,6 +68,7 @@ impl Places<'_> {
         let has_finished = self
             .observed
             .is_some_and(|it| it.finished.contains(&service.name));
+        // Some kinds are defaults only for a service whose contract names them under `stands`.
         let is_unpromised =
             self.is_default && OPT_IN_KINDS.contains(&kind) && !info.names_promise(kind);
         if has_finished || is_unpromised || self.is_spared(service, info, kind) {
@@ -88,6 +91,7 @@ impl Places<'_> {
         let container = info.container_of(Some(&service.name));
         let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
 
+        // `templates` is the image's folder of test commands for Antithesis.
         (kind.ends_processes() || kind.is_on_disks())
             && container.is_some_and(|it| it.image.templates().is_some())
             && self.stack.lasting_services().count() > 1
@@ -103,7 +107,9 @@ impl Places<'_> {
             || self.targets_of(kind).iter().any(is_named)
     }
 
-    /// Returns whether a kind of fault for edges comes between the clients and a service.
+    /// Returns whether a kind of fault for edges comes between the clients and a service. It does
+    /// if all kinds were requested, or if a target names both this kind and some nodes. It also
+    /// does if there is no edge, because the kind has no other place then.
     fn is_at_clients(&self, kind: FaultKind) -> bool {
         let is_asked_for =
             |it: &&TargetArg| it.fault.is_some() && !matches!(it.value, TargetChoice::Edge(_));
@@ -117,7 +123,8 @@ impl Places<'_> {
             options.shapes = Shape::DEFAULT.to_vec();
         }
 
-        // Shapes without sides cut only links within the service, so they need such links.
+        // Some shapes, such as a ring or a bridge, do not split the nodes into two sides. They cut
+        // only links within the service, so they need such links.
         let has_own_links = self.observed.is_none_or(|it| it.has_calls_within(service));
         let is_chosen = self.draw.shapes.is_some();
         options.shapes.retain(|shape| {
@@ -175,6 +182,7 @@ impl Places<'_> {
     }
 
     fn set_parts(&self, kind: FaultKind, parts: Vec<Target>, options: &mut ScheduleOptions) {
+        // The kinds in `budget.once` run one command for the whole cluster, and take no targets.
         if kind == FaultKind::Partition {
             if self.draw.shapes.is_none() {
                 options.shapes = parts.into_iter().filter_map(shape_around).collect();

@@ -1,4 +1,7 @@
 //! Provides the schedule of a run: generated from the plan's seed, or read from the plan's file.
+//!
+//! A `DrawSetting` holds the inputs for random faults: the system, the length of the load, and the
+//! seed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -30,8 +33,8 @@ const USUAL_FAULT: Duration = Duration::from_secs(2);
 const STRETCH_MAX: u32 = 4;
 
 impl Plan {
-    /// Returns the faults of the schedule file, examples of those in the scripts, or else random
-    /// faults.
+    /// Returns the faults of the schedule file, or else random faults. For a plan with scripts,
+    /// returns their faults with made-up nodes and times.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
         with_names(self.system.names(), || self.read_or_draw_schedule())
     }
@@ -50,7 +53,9 @@ impl Plan {
             });
         }
 
-        // Leave half of a long load to the scripts.
+        // Leave half of a long load to the scripts. The random faults get the other half, but at
+        // least the workload's default time and the time that all kinds need. They never get more
+        // than the whole load.
         let mut setting = self.draw_setting();
         if self.faults.has_scripts() {
             let half = DrawSetting {
@@ -62,6 +67,7 @@ impl Plan {
 
         let mut schedule = self.faults.draw_schedule(setting)?;
         self.stretch(&mut schedule.faults);
+        // The last fault keeps a few nodes broken, while the others must serve.
         schedule.last = self.minority_fault().ok();
         Ok(schedule)
     }
@@ -113,7 +119,9 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns whether the next fault waits until the system works again.
+    /// Returns whether the next fault waits until the system works again. That holds for scripts,
+    /// and if the campaign file asks for it. Random faults also wait if nothing says how far apart
+    /// they should be, or if the system starts slowly.
     pub fn is_paced(&self) -> bool {
         self.faults.has_steps()
             || self.faults.asks_for_pace
@@ -245,8 +253,9 @@ impl Plan {
             .then_some(leader)
     }
 
-    /// Returns the deadlines for faults that wait for a leader. Requested kinds may outlast the
-    /// load's time.
+    /// Returns the deadlines for faults that wait for a leader. Faults on nodes and links must
+    /// begin before `quiet`, the start of the time without faults at the end. Requests to the
+    /// cluster, such as a change of members, may outlast the load's time.
     pub fn fault_window(&self) -> FaultWindow {
         let time = self.time.length.0;
         let quiet = if self.faults.is_drawn() {
@@ -264,7 +273,8 @@ impl Plan {
     pub fn with_observed(&self, observed: ObservedStart) -> Plan {
         let faults = self.faults.with_observed(observed, self.draw_setting());
 
-        // Begin again from the usual length, because the guessed edges may have needed more time.
+        // Begin again from the usual length. Until now, the connections between services were
+        // guessed from `depends-on`, and those may have needed more time.
         let mut time = self.time;
         if time.can_grow {
             time.length = LoadTime::usual(self.load.workload)

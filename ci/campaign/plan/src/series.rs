@@ -14,6 +14,7 @@ pub enum SeriesState {
 /// The parts of a plan that a swarm has chosen at random, and not the user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrawnParts {
+    /// True if the soak has chosen the kinds of fault. `has_rate` says the same of the rate.
     pub has_faults: bool,
     pub has_rate: bool,
     /// True if the soak has written the schedule, to reach a trigger point or to hit it.
@@ -46,7 +47,8 @@ impl SeriesState {
         matches!(self, SeriesState::InSeries(drawn) if drawn.watch != FileWatch::Off)
     }
 
-    /// Returns the most frequent kind of call that is counted at a node, if any is.
+    /// Returns the most frequent kind of call that is counted at a node, if any is. All rarer kinds
+    /// are counted too.
     pub fn counted_calls(self, node: Node) -> Option<DiskCall> {
         let SeriesState::InSeries(drawn) = self else {
             return None;
@@ -64,8 +66,9 @@ impl SeriesState {
         }
     }
 
-    /// Returns whether other runs may make up for this one if none of its faults takes effect. With
-    /// `--faults all`, that holds only for the run of a swarm, which has few of the kinds.
+    /// Returns whether other runs may make up for this one if none of its faults takes effect. A
+    /// run with all the kinds of `--faults all` must have an effect of its own. A swarm gives each
+    /// run only a few of those kinds, so its runs need not.
     pub fn can_leave_faults_to_others(self, has_all_faults: bool) -> bool {
         match self {
             SeriesState::Alone => false,

@@ -1,4 +1,5 @@
-//! Gives the main protocols harsher defaults under the usual scenarios.
+//! Gives the four main built-in protocols, such as Raft, harsher defaults under the usual
+//! scenarios.
 //!
 //! A server's own defaults avoid trouble. In half a minute, it would take no snapshot, hold few
 //! elections, and hardly ever crash between a write and its sync. The user's flags override each of
@@ -35,8 +36,11 @@ const QUICK_NODES_MAX: u8 = 5;
 
 impl Plan {
     /// Returns whether half of the clients retry. Only retrying clients can have a command applied
-    /// twice, and only the others believe a wrong failure.
+    /// twice. Only the others record a reported failure at once, and so can show that the command
+    /// took effect after all.
     pub fn has_mixed_clients(&self) -> bool {
+        // `has_steps` covers generated scripts and those of a file, so that a replay gets the same
+        // clients.
         self.system.info.conventions.is_main_protocol
             && self.faults.has_steps()
             && self.load.workload.is_register()
@@ -66,6 +70,8 @@ impl Plan {
             return self;
         }
 
+        // Add the disk faults only if this host can intercept the nodes' syncs, which `lacking`
+        // tests.
         if FaultKind::PowerLoss.lacking(&[]).is_none() {
             self.faults.kinds.0.push(FaultKind::PowerLoss);
             if system.info.capabilities.contains(&Capability::Leader) {

@@ -1,5 +1,6 @@
 //! Checks a plan before a run starts, and refuses the faults, workloads and options that the system
-//! or this host does not support.
+//! or this host does not support. A system's *description* is its manifest, and its *stack* is its
+//! named services, if it has any.
 
 use std::path::Path;
 
@@ -145,7 +146,8 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
     )
 }
 
-/// Refuses a run of containers in which nothing would use them.
+/// Refuses a run of containers in which nothing would use them. `LoadPlan::check_tests` has already
+/// refused any other system without clients.
 pub fn check_use(plan: &Plan) -> anyhow::Result<()> {
     if plan.has_clients() || plan.faults.is_on_demand {
         return Ok(());
@@ -167,6 +169,7 @@ pub fn check_load(info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
     if let Some(need) = workload.needs
         && !info.capabilities.contains(&need)
     {
+        // The first workload of the list serves as the suggestion.
         let (name, usual) = (&info.name, WORKLOADS[0].name);
         refuse!("{name} does not support the workload {asked}; try --workload {usual}");
     }
@@ -220,6 +223,8 @@ pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Resu
         return Ok(());
     };
 
+    // Intercepting file operations depends only on the host, so `lacking` needs no list of
+    // programs.
     let obstacle = if adapter.is_elsewhere() {
         Some("they run elsewhere".to_owned())
     } else {

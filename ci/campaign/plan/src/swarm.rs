@@ -2,8 +2,8 @@
 //! seed, unless the user has fixed them.
 //!
 //! The *usual* plan is the one that the user's options give without any such choice. A *steered*
-//! run has a schedule that the soak supplies, and a *ladder* is a series of steered runs with long
-//! outages.
+//! run has a schedule that the soak supplies. A *ladder* is a series of steered runs that keep one
+//! node away for ever longer, until it does something new on its return.
 //!
 //! A run with a few kinds of fault has many of each, and no other kind hides their effects (Groce
 //! et al., "Swarm testing", ISSTA 2012, section 2).
@@ -101,8 +101,8 @@ const FULL_LOAD_READS: Share = Share(15);
 /// Mixed into the seed, so that the choices here have their own stream of random numbers.
 const STREAM: u64 = 0x73_7761_726d;
 
-/// The random stream for settings. It is separate, so that `[vary]` changes no other choice of a
-/// seed.
+/// The random stream for the system's settings, whose values the manifest lists under `[vary]`. It
+/// is separate, so that `[vary]` changes no other choice of a seed.
 const SETTINGS_STREAM: u64 = 0x7661_7279;
 
 /// Generates the plans for the runs of a soak.
@@ -136,8 +136,8 @@ impl Swarm {
     /// Finds the options that can vary. `usual` is the plan that `options` resolve to, with its
     /// network chosen.
     pub fn new(options: UserOptions, usual: Plan) -> anyhow::Result<Swarm> {
-        // Flags that tune faults apply to all the usual kinds, so with such flags every run keeps
-        // them all.
+        // `options.draw` has the flags that tune random faults, such as `--targets`. They apply to
+        // all the usual kinds, so with such flags every run keeps them all.
         let draws_faults = match options.faults {
             Some(FaultsArg::All) => true,
             Some(FaultsArg::These(_)) => false,
@@ -154,6 +154,7 @@ impl Swarm {
         if draws_faults && swarm.usual.faults.is_drawn() && swarm.usual.faults.kinds.0.len() > 1 {
             swarm.faults = swarm.usual.faults.kinds.0.clone();
         }
+        // A test command after `--` takes the place of a workload.
         if swarm.options.workload.is_none() && swarm.options.test.is_empty() {
             swarm.workloads = swarm.find_workloads()?;
             swarm.sort_workloads();
@@ -187,8 +188,9 @@ impl Swarm {
         self.usual.faults.is_drawn() && self.options.draw == FaultOptions::default()
     }
 
-    /// Returns the same plan that `tribunal run` would make with this seed.
+    /// Returns the plan that opens a soak: the same that `tribunal run` would make with this seed.
     pub fn opening(&self, seed: u64) -> DrawnPlan {
+        // Mark the run as one of a series. The offset 0 keeps its seed.
         let plan = self.usual_with(seed).in_series(0);
         let choices = self.list_workload_and_faults(&plan);
         DrawnPlan { plan, choices }
@@ -223,7 +225,8 @@ impl Swarm {
     }
 
     /// Chooses the load for a series of long outages. `ladder` is the number of the series, from 0.
-    /// The first series have the usual workload, and no usual value from `[vary]`.
+    /// The first series have the usual workload, and give every setting under `[vary]` a value
+    /// other than its usual one.
     pub fn choose_load(&self, seed: u64, ladder: usize) -> LoadChoice {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
         let settings = if (ladder + 1).is_multiple_of(DRAWN_SETTINGS_PERIOD) {
@@ -263,6 +266,8 @@ impl Swarm {
         let mut plan =
             self.resolve(workload, self.usual.faults.kinds.0.clone(), &settings, seed)?;
         plan.faults.kinds = List(schedule.kinds());
+        // Bursts let clients ignore their rate while a fault waits. This run has the highest rate
+        // anyway.
         plan.faults.has_bursts = false;
         plan.faults.schedule_file = Some(PathBuf::from(SCHEDULE));
         if plan.time.can_grow {
@@ -271,7 +276,8 @@ impl Swarm {
         if plan.load.workload.is_register() {
             plan.load.reads.get_or_insert(FULL_LOAD_READS);
         }
-        // Under full load, slow responses are normal. More clients would only lengthen the queues.
+        // Under full load, slow responses are normal. A new client takes over from one that has
+        // waited for `patience`, and more clients would only lengthen the queues.
         if self.options.patience.is_none() {
             plan.load.patience = plan.load.timeout;
         }
@@ -368,6 +374,8 @@ impl Swarm {
         drawn.extend(in_turn(&others, first + turn));
 
         let weigh = |kind: &FaultKind| {
+            // Among several services, faults on clients also hit the connections between the
+            // services.
             let is_between_services = kind.is_on_clients() && self.usual.system.info.is_composed();
             if MAIN_KINDS.contains(kind) || is_between_services {
                 MAIN_WEIGHT
@@ -457,6 +465,7 @@ impl Swarm {
         }
 
         let mut draw = self.options.draw.clone();
+        // The second list has the kinds that a value without a kind applies to.
         draw.remove_unused(&faults, &faults);
         let mut plan = Plan::resolve(&UserOptions {
             workload: Some(workload.to_owned()),
@@ -578,6 +587,7 @@ impl Swarm {
             workload.judge,
             Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::Serializable
         );
+        // Also leave out workloads whose replicas may differ for a while, such as `g-set`.
         !is_weak && !is_repetition && !workload.is_converging()
     }
 }

@@ -69,7 +69,7 @@ impl SystemPlan {
         let limits = options.limits.clone().unwrap_or_default();
         let (mut info, nodes) = choose_nodes(options.nodes.as_ref(), limits.apply_to(info)?)?;
         let wider_contract = options.contract.clone().unwrap_or_default();
-        // With several services, `services_alone` widens the contract of each.
+        // With named services (a stack), `services_alone` widens the contract of each.
         if info.stack().is_none() {
             wider_contract.apply_to(&mut info.contract);
         }
@@ -108,6 +108,7 @@ impl SystemPlan {
 
     /// Returns the folder of the system's manifest, if the manifest is the user's own.
     pub fn folder(&self) -> Option<&Path> {
+        // The user's manifests have their full paths. Those that ship with Tribunal do not.
         self.info.file().filter(|it| it.is_absolute())?.parent()
     }
 
@@ -178,7 +179,8 @@ impl SystemPlan {
         2 * self.tuning().spans().election
     }
 
-    /// Returns whether the harness relays single messages between the nodes. A fault that needs the
+    /// Returns whether the harness relays single messages between the nodes, with its *router*.
+    /// That needs a system that sends each message as a line of text. A fault that needs the
     /// virtual network may still override this.
     pub fn uses_router(&self) -> bool {
         self.info.sends_lines() && matches!(self.net, NetKind::Auto | NetKind::Router)
@@ -188,6 +190,8 @@ impl SystemPlan {
     pub fn print_bug_hint(&self) -> anyhow::Result<()> {
         if let Some(name) = &self.bug {
             let bug = self.info.bug(name)?;
+            // The first `run` is the command to suggest. The second names the entry in the bug's
+            // list of ways to reveal it.
             lookup::print_bug_hint("run", &self.source, bug, "run", bug.run_args);
         }
         Ok(())

@@ -39,6 +39,8 @@ impl TargetChoice {
 
     /// Returns whether a fault of this kind can have this target.
     pub fn fits(&self, kind: FaultKind) -> bool {
+        // On an edge, the calling service is the client of the other, so the faults on clients
+        // apply.
         match self {
             TargetChoice::Edge(_) => kind.is_on_clients(),
             TargetChoice::Named(_, None) => true,

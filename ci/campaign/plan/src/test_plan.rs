@@ -25,12 +25,20 @@ pub enum TestRole {
     Command,
     /// Runs once after the heal, whatever the results of the other commands.
     Audit,
+    /// Runs once, before all other commands.
     First,
+    /// Runs repeatedly under faults, alongside other drivers. Antithesis calls the commands that
+    /// make the load *drivers*.
     ParallelDriver,
+    /// Runs repeatedly under faults, while no other driver runs.
     SerialDriver,
+    /// Runs once under faults, as the only driver of its run.
     SingletonDriver,
+    /// Runs at any time during the load, also alongside drivers.
     Anytime,
+    /// Runs once after the heal, when the drivers have been killed.
     Eventually,
+    /// Runs once after the heal, when the drivers have finished.
     Finally,
 }
 
@@ -63,7 +71,7 @@ impl TestCommand {
         words.eq([HELPER_COMMAND, "exec"])
     }
 
-    /// Returns whether the command was written to run alongside other drivers in Antithesis.
+    /// Returns whether the command was written to run alongside other test commands in Antithesis.
     /// Antithesis never runs such a command by itself on purpose, and lets it take any time.
     pub fn may_need_company(&self) -> bool {
         self.role == TestRole::ParallelDriver && self.is_in_container()
@@ -77,6 +85,8 @@ pub struct TestPlan {
     pub environment: BTreeMap<String, Template>,
     pub parallel: usize,
     pub timeout: Duration,
+    /// The exit codes with which a test says that it has no result, as when a server does not
+    /// respond.
     pub no_result: Vec<u8>,
     /// True if a node may refuse all clients, so that a test has no result there.
     pub has_standbys: bool,
@@ -146,6 +156,8 @@ impl TestPlan {
             load.no_result.clone()
         };
         let has_suite = commands.iter().any(|it| it.role == TestRole::Command);
+        // Tests of containers count as ordinary suites, which may fail under a fault. A test with
+        // `no_result` codes can report an outage as such, so its failures count.
         Ok(Some(TestPlan {
             shows_recovery_only: has_suite
                 && (table.recovery_only || system.info.containers.is_some())
@@ -236,6 +248,7 @@ pub(crate) fn typed_test(
     }
 
     let mut typed = typed.to_vec();
+    // Replace a first word such as `{container}` with the words that run the rest in a container.
     if let Some(words) = container_command(&typed[0]) {
         typed.splice(..1, words);
     }
@@ -277,7 +290,8 @@ fn find_command(
     };
     let program = program.ok_or_else(|| format!("the program `{first}` was not found"))?;
 
-    // An interpreter's first argument is its script.
+    // An interpreter's first argument is its script. Check it only if it is the same for every
+    // node.
     let script = words.get(1).filter(|it| it.is_for_all()).map(text_of);
     let is_script = |it: &String| {
         [".py", ".sh", ".js", ".rb"]

@@ -13,18 +13,19 @@ use super::system::SystemPlan;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LoadTime {
     pub length: Time,
-    /// True if the user set no time, so that the load may last longer.
+    /// True if the user set no time. The plan may then raise `length` to make room for its faults,
+    /// and the scenarios may go on beyond it.
     pub can_grow: bool,
     /// The minimum length, which later changes to the plan must respect.
     pub least: Duration,
-    /// The length beyond which only a crash and a failover are tried, because a soak needs the time
-    /// for other runs.
+    /// The time that a soak leaves to this run, or unlimited. Beyond it, the run tries only a crash
+    /// and a failover, which every run must have.
     pub most: Duration,
 }
 
 impl LoadTime {
     /// The time of a run whose length is decided by the rounds of its scripts. However quick they
-    /// are, the clients need a second for their operations to meet.
+    /// are, the clients need a second for their operations to overlap on the same keys.
     pub const FOR_ROUNDS: LoadTime = LoadTime {
         length: Time(Duration::from_secs(1)),
         can_grow: true,
@@ -83,6 +84,7 @@ impl LoadTime {
 
     /// Extends the time, if it can grow, until there is room for every kind of fault.
     pub fn with_room_for(self, faults: &FaultPlan, system: &SystemPlan, seed: u64) -> LoadTime {
+        // Only random faults need room. A file or the user decides the times of all others.
         if !self.can_grow || !faults.is_drawn() {
             return self;
         }
@@ -92,6 +94,7 @@ impl LoadTime {
         }
     }
 
+    /// Bundles the inputs for generating random faults.
     pub fn draw_setting(self, system: &SystemPlan, seed: u64) -> DrawSetting<'_> {
         DrawSetting {
             system,

@@ -92,6 +92,7 @@ impl<T: FromStr<Err: fmt::Display> + PartialEq> FromStr for List<T> {
     }
 }
 
+// The kind of network between the nodes, for `--net`. The comments on the variants are their help.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum NetKind {

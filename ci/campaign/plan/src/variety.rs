@@ -68,6 +68,8 @@ pub fn choose_pressure(
 ) -> anyhow::Result<Time> {
     if let Some(asked) = options.pressure {
         let is_possible = workload.can_have_many_clients() || workload.has_own_operations();
+        // Some workloads cannot gain and lose clients for a burst. The clients of a lock, for
+        // example, keep state between operations.
         if !asked.0.is_zero() && !is_possible {
             let name = workload.name;
             refuse!("the workload {name} keeps its clients; leave out --pressure {asked}");
@@ -85,6 +87,8 @@ pub fn choose_pressure(
 }
 
 fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
+    // `own` is set if the manifest names any program for the workload, even only a checker. With
+    // operations of its own too, the user's programs decide.
     match workload.own {
         Some(own) if workload.has_own_operations() => own.wants_pressure() && !has_fixed_load(info),
         _ => can_raise_load(info, workload),
@@ -106,6 +110,8 @@ pub fn can_raise_load(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
     workload.can_have_many_clients() && !has_fixed_load(info)
 }
 
+/// Returns whether the load must stay as the user has described it. That holds by convention for
+/// some systems, and for a remote cluster, which may have other users.
 fn has_fixed_load(info: &SystemInfo) -> bool {
     info.conventions.has_fixed_load || info.is_remote()
 }
@@ -121,6 +127,7 @@ pub fn choose_maintenance(
         refuse!("{name} has no commands under [maintenance]; leave out --maintenance");
     }
 
+    // In a campaign file with `version = 1`, scenarios did not turn maintenance off.
     let has_own_steps = !options.scenario.is_empty() && !options.is_first_version();
 
     // The user's tests and steps may not expect maintenance: a compaction removes old revisions.

@@ -1,5 +1,6 @@
-//! The key `contract` of a campaign file: promises that its run adds to the contract of every
-//! service.
+//! The key `contract` of a campaign file: promises for its run, which replace those in the contract
+//! of every service. They are meant to widen it. An `Extent` is a number of nodes: none, one, a
+//! minority or all.
 
 use std::collections::BTreeMap;
 
@@ -34,8 +35,8 @@ impl WiderContract {
     pub fn apply_to(&self, contract: &mut Contract) {
         for (name, limit) in &self.stands {
             for kind in faults_named(name).unwrap_or_default() {
-                // A name can mean a package of several kinds. A kind's own entry overrides that of
-                // its package.
+                // A name can mean a package of several kinds, as `packet` does. A kind's own entry
+                // overrides that of its package.
                 let limit = self.stands.get(kind.name()).unwrap_or(limit);
                 contract.set_limit(kind.name(), *limit);
             }

@@ -1,4 +1,6 @@
 //! Reads and summarises the messages between the nodes of a run, from the journal of the router.
+//! The *router* relays single messages for systems that send each as a line of text, as Maelstrom's
+//! nodes do.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -60,10 +62,11 @@ pub fn read_journal(folder: &Path) -> impl Iterator<Item = RoutedMessage> {
     lines.filter_map(|line| serde_json::from_str(&line).ok())
 }
 
-/// Returns a note on how many messages the nodes have sent to each other, which some exercises
-/// limit.
+/// Returns a note on how many messages the nodes have sent to each other. Some of Maelstrom's
+/// exercises limit that number.
 pub fn summarize(folder: &Path, operations: u64) -> Option<String> {
     let mut kinds: BTreeMap<String, u64> = BTreeMap::new();
+    // `last` counts the undelivered messages since the last one that arrived.
     let (mut sum, mut lost, mut last) = (0, 0, 0);
     for message in read_journal(folder).filter(|it| !it.copy) {
         let kind = message.body()["type"].as_str().unwrap_or("message");

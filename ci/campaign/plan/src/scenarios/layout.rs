@@ -1,5 +1,8 @@
-//! Builds the `Layout` from which scenarios write their scripts: the shape and the contract of a
-//! system, as far as scenarios depend on them.
+//! Builds the `Layout`: the shape and the contract of a system, as far as scenarios depend on them.
+//! Tribunal's own scenarios generate their steps from it.
+//!
+//! A *stack* is a system of several services, and an *edge* is the connections from one service to
+//! another.
 
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
@@ -18,17 +21,23 @@ impl Plan {
     pub fn can_walk(&self) -> bool {
         let layout = self.layout();
         let mut scenarios = SCRIPTED.iter();
+        // `attempts` lists the places where a scenario can be played, and fails if there are none.
         scenarios.any(|it| it.name == WALK && (it.attempts)(&layout).is_ok())
     }
 
     pub fn layout(&self) -> Layout {
+        // The edges that the start of the system has shown.
         let observed = self.observed_edges();
+        // Each service, with a plan for a system of only that service.
         let all = self.system.services_alone();
         let services = all
             .iter()
             .map(|(service, alone)| service_layout(self, service, alone, &observed));
         let services: Vec<ServiceLayout> = services.collect();
 
+        // `can_contend` needs clients that may ignore their rate (`has_bursts`), and a workload
+        // with keys to race for. `has_switch` is true with the virtual network, which `Auto` means
+        // inside the run's own namespaces.
         Layout {
             edges: find_edges(self, &services),
             services,
@@ -56,6 +65,7 @@ fn service_layout(
     edges: &[ServiceEdge],
 ) -> ServiceLayout {
     let nodes: Vec<Node> = service.nodes().collect();
+    // The limits of the kinds in `by_themselves` count only faults of the same kind.
     let (budget, by_themselves) = if plan.faults.is_beyond_contract {
         (Budget::default(), Vec::new())
     } else {
@@ -74,6 +84,8 @@ fn service_layout(
     let works_together = !plan.system.info.is_composed() || leader.is_some() || has_own_links;
     let incoming = edges.iter().filter(|edge| edge.callee == service.name);
 
+    // Of the main built-in protocols, only one without a leader is known to keep each key on only
+    // one node.
     ServiceLayout {
         name: service.name.clone(),
         in_stack: service.clone(),
@@ -98,6 +110,7 @@ fn service_layout(
 /// Returns the largest number of nodes without which a service promises to serve.
 fn count_spare_nodes(service: &SystemPlan) -> usize {
     let nodes = Vec::from_iter(1..=service.nodes);
+    // Try each window of consecutive nodes as a sample, instead of every subset.
     let can_spare = |count: &usize| {
         nodes
             .windows(*count)
@@ -114,6 +127,7 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
 
     let mut edges = Vec::new();
     for (position, service) in services.iter().enumerate() {
+        // `services` holds the caller and then the callee.
         for edge in between.iter().filter(|it| it.services[1] == service.name) {
             edges.push(EdgeLayout {
                 service: position,
@@ -139,6 +153,7 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
 fn election_line(plan: &Plan, service: &StackService) -> Option<LogPattern> {
     let info = &plan.system.info;
     if info.conventions.is_main_protocol && plan.leader_of(1).is_some() {
+        // The built-in nodes log their elections in one fixed form.
         return claims::log_meanings().leads()?.as_str().parse().ok();
     }
 

@@ -1,5 +1,6 @@
-//! Checks that a system can have the commands and `start` steps of a script, and fills in their
-//! placeholders for a node.
+//! Checks that a system can have the commands and `start` steps of a scenario, and fills in their
+//! placeholders for a node. A `start` step starts a node that is down, possibly with other
+//! arguments or an empty disk.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -61,6 +62,7 @@ impl Plan {
     }
 
     fn find_step_command(&self, words: &[String]) -> Result<TestCommand, String> {
+        // A step's program and placeholders are resolved like those of a test after `--`.
         typed_test(self.system.info.manifest(), words, self.step_directory())
     }
 
@@ -106,7 +108,9 @@ impl Plan {
     ) -> Result<(), String> {
         let stack = self.system.services();
         let service = stack.service_of(node).and_then(|it| it.own_name());
+        // `is_elsewhere` means that the nodes run on other hosts.
         let is_foreign = adapter.is_elsewhere() || self.system.info.container_of(service).is_some();
+        // `is_empty` is the flag `--empty`, which starts the node with an empty disk.
         if is_foreign && (step.is_empty || step.has_other_command()) {
             return Err(
                 "a container or a node on another host starts only as it is; change it with `run`"
@@ -134,6 +138,8 @@ impl Plan {
     fn check_addresses(&self, node: Node, words: &[Template]) -> Result<(), String> {
         let stack = self.system.services();
         let mut names = words.iter().flat_map(Template::services);
+        // A plain cluster has one service without a name of its own, which no placeholder can name.
+        // The error also covers a mistyped name from a step such as `NAME = any`.
         if let Some(name) =
             names.find(|name| stack.service(name).and_then(|it| it.own_name()).is_none())
         {

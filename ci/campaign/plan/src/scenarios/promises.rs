@@ -23,6 +23,8 @@ struct DiskLoss {
 }
 
 impl Plan {
+    /// Refuses a script whose faults the contract does not allow. `outline` lists the faults and
+    /// starts of its steps, with made-up times.
     pub(super) fn check_promises(
         &self,
         script: &Script,
@@ -30,8 +32,8 @@ impl Plan {
     ) -> Result<(), WrongStep> {
         let mut faults = Vec::new();
         for (position, fault) in &outline.faults {
-            // Ignore the trigger point of an untimed step. Later steps wait for it, so its fault
-            // cannot overlap theirs.
+            // Ignore the trigger point of a step without `--at`. Later steps wait for such a step,
+            // so its fault cannot overlap theirs.
             let step = &script.steps[*position];
             let after = fault.after.filter(|_| step.is_timed());
             faults.push(ScheduledFault {
@@ -57,6 +59,7 @@ impl Plan {
     /// Describes how these faults exceed the contract of a service, with the remedy. `None` if they
     /// do not.
     fn find_excess(&self, faults: &[ScheduledFault]) -> Option<String> {
+        // `alone` is the plan for a system of only that service.
         self.system
             .services_alone()
             .iter()
@@ -67,6 +70,8 @@ impl Plan {
                 let mut promise = alone.describe_promise(fault.fault);
 
                 let (budget, nodes) = (alone.fault_budget(), service.count.into());
+                // Count again, with only the faults of this kind, as a limit marked `by-itself`
+                // would. If the fault fits then, other kinds have used up the limit.
                 let exceeded_by_itself = budget.exceeded_apart(&own, nodes, &[fault.fault]);
                 if !exceeded_by_itself.contains(&index) {
                     promise +=
@@ -90,6 +95,7 @@ impl Plan {
                 .flat_map(|(position, fault)| losses_of(*position, fault)),
         );
         for &(position, (node, ref start)) in &outline.starts {
+            // `start --empty` deletes the node's files.
             if start.is_empty {
                 losses.push(DiskLoss {
                     position,
@@ -154,8 +160,11 @@ impl Plan {
             return true;
         }
 
+        // The position of a step is only for error messages, so any value will do.
         let mut lasting = Vec::from_iter(played.iter().flat_map(|it| losses_of(0, it)));
         lasting.retain(|it| !it.is_whole);
+        // As in `check_disks`, skip random faults, whose damage was limited when they were
+        // generated.
         playlist.scripts.iter().all(|it| !it.has_drawn_nodes)
             && self.check_losses(&lasting).is_err()
     }
@@ -182,6 +191,7 @@ fn losses_of(position: usize, fault: &ScheduledFault) -> Vec<DiskLoss> {
 /// Returns the change to the contract that would allow this fault.
 fn widen_for(fault: &ScheduledFault, system: &SystemPlan) -> WiderContract {
     let (kind, mut wider) = (fault.fault.name(), WiderContract::default());
+    // If clock faults are already allowed on all nodes, only the size of the jump can be too much.
     match fault.clock {
         Some(clock) if system.info.contract.stands(kind) == Extent::All => {
             let seconds = clock.farthest(fault.lasts).as_secs_f64().ceil();

@@ -1,4 +1,5 @@
-//! Decides which runs have no scripted scenarios, but only random faults and then a minority down.
+//! Decides which runs play none of Tribunal's scripted scenarios. Such a run has only random
+//! faults, and then a last fault that keeps a minority of the nodes down.
 
 use std::fmt;
 use std::time::Duration;
@@ -24,6 +25,7 @@ pub enum OnlyRandom {
     ShapedFaults,
     /// Failure detectors, Maelstrom's nodes and Antithesis's templates expect faults at a steady pace.
     SteadyPace,
+    /// No scenario uses any of the run's kinds of fault.
     OtherKinds,
     ShortTime,
     /// Other runs of the soak have the scripts.
@@ -57,6 +59,8 @@ pub(crate) fn expects_steady_pace(
     workload: &WorkloadInfo,
     test: &[String],
 ) -> bool {
+    // A workload with its own pace of faults is that of failure detectors. Maelstrom's nodes have a
+    // fixed load, and a template is Antithesis's folder of tests.
     workload.defaults.faults.is_some()
         || info.conventions.has_fixed_load
         || has_template(info, test)

@@ -1,4 +1,5 @@
-//! Reads and writes the tables `[[scenario]]` of a campaign file.
+//! Reads and writes the tables `[[scenario]]` of a campaign file. Each table becomes a `Script`,
+//! and all of them together are a `Playlist`.
 
 use std::num::NonZero;
 use std::path::Path;
@@ -50,6 +51,7 @@ pub struct ScenarioTable {
 pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static str)> {
     if options.scenario.is_empty() {
         let why = "this key is about scenarios; add a [[scenario]], or remove it";
+        // `failed` is the share of rounds that failed when `shrink` measured it.
         let keys = [
             options.repeat.map(|_| "repeat"),
             options.failed.map(|_| "failed"),
@@ -89,6 +91,7 @@ pub fn read_playlist(
             ));
         }
 
+        // A file with `version = 1` keeps the older meanings of a few words.
         let script = table.parse(workload, system, options.is_first_version());
         let mut script = script.map_err(|wrong| refusal(file, index, &table.name, wrong))?;
         script.down = table
@@ -177,12 +180,14 @@ impl ScenarioTable {
     }
 }
 
-/// Parses a step. The name of a maintenance command is a step too, unless scripts already use that
-/// word. The fault `compact` is only for built-in systems, so that name is free.
+/// Parses a step. A manifest can define commands under `[maintenance]`, such as `defrag`, and the
+/// name of one is a step too. That holds only if the word is free: it begins no other step, and
+/// names no fault. The fault `compact` is only for built-in systems, so that name is free.
 fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
     let first = text.split_whitespace().next().unwrap_or_default();
     let mut names = system.info.services().flat_map(|it| it.maintenance.keys());
     let step = text.parse::<Step>();
+    // In a step such as `defrag = any`, the first word is a new name for nodes.
     let is_free = match (&step, parse_kind(first)) {
         (Ok(Step::Name(_)), _) => false,
         (_, Ok(kind)) => kind == FaultKind::Compact,

@@ -1,4 +1,7 @@
 //! Refuses a step that this system cannot take, or that its contract excludes.
+//!
+//! A *script* is the steps of one `[[scenario]]`. Its `Outline` lists what those steps need, such
+//! as faults, leaders and commands, each with the position of its step.
 
 use tribunal_adapter::System;
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, TriggerEvent};
@@ -13,8 +16,8 @@ use crate::roles::KnownRoles;
 use crate::{Plan, support};
 
 impl Plan {
-    /// Checks the scripts, and returns the faults that they may have. Their nodes and times are
-    /// only examples.
+    /// Checks the scripts, and returns the faults that they may have. The real nodes and times are
+    /// chosen during the run, so those here are made up.
     pub(crate) fn outline_faults(&self, playlist: &Playlist) -> anyhow::Result<Schedule> {
         let mut schedule = Schedule {
             seed: self.seed,
@@ -83,6 +86,7 @@ impl Plan {
         check_all(&outline.leaders, |node| self.require_leader(*node))?;
         check_all(&outline.asked_nodes, |node| self.require_clients(*node))?;
         check_all(&outline.faults, |fault| self.check_fault(fault))?;
+        // `survived` has the faults under which a step expects all other nodes to serve.
         check_all(&outline.survived, |fault| self.require_promise(fault))?;
         check_all(&outline.logs, |_| self.require_local_logs())?;
         self.require_one_removal(script, &outline)?;
@@ -117,6 +121,7 @@ impl Plan {
             return false;
         }
         let mut workload = self.load.make_workload(&self.system, &self.checks, 0);
+        // Ask for one racing change to a new key. A workload that cannot choose its keys has none.
         workload.contest(1).is_some()
     }
 
@@ -132,6 +137,7 @@ impl Plan {
     /// Refuses overlapping removals of members. The commands of a manifest add a member only to a
     /// cluster that has all the others.
     fn require_one_removal(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
+        // Only steps without `--at` are compared.
         let mut removals = Vec::from_iter(&outline.faults);
         removals.retain(|(position, it)| {
             it.fault == FaultKind::Membership && !script.steps[*position].is_timed()
@@ -180,6 +186,8 @@ impl Plan {
             .services()
             .filter_map(|it| it.program())
             .any(|it| !it.damage.is_empty());
+        // A wipe is a form of the fault `damage`, which touches only the files that the manifest
+        // lists.
         if fault.damage == Some(Damage::Wipe) && !lists_files && !self.system.info.is_built_in() {
             refuse!(
                 "the manifest lists no files for `damage`; write `kill NODE`, and then `start NODE --empty`"
@@ -200,13 +208,16 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns this fault as the `last` of a schedule, if the other nodes must serve under it.
+    /// Returns this fault as the `last` of a schedule, if the other nodes must serve under it. That
+    /// is the fault that keeps a few nodes broken at the end of a run.
     pub fn promised_survival(&self, fault: &ScheduledFault) -> Option<LastFault> {
         let last = LastFault {
             fault: fault.fault,
             targets: fault.targets.clone(),
         };
-        // A cut in one direction, or of some links, leaves its node in the cluster.
+        // Only the default kinds (kill, pause and partition) take a node away completely. A cut of
+        // some links, or in only one of the two directions (`ways`), leaves its node in the
+        // cluster.
         let is_clean = FaultKind::DEFAULT.contains(&fault.fault)
             && fault.shape.is_none_or(|it| it.has_sides())
             && fault.cut.is_none_or(|it| it.ways() == (true, true));

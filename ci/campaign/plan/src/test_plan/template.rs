@@ -1,5 +1,8 @@
-//! Reads a test template: a folder of commands whose prefixes say when they run. Chooses the
-//! commands of one run from its seed.
+//! Reads a test template: a folder of commands in which the beginning of each file name, its
+//! *prefix*, says when the command runs. Chooses the commands of one run from its seed.
+//!
+//! A `first_` command runs before all others. The *drivers* and `anytime_` commands run under
+//! faults. An `eventually_` or `finally_` command runs after the heal.
 //!
 //! Source: antithesis.com/docs/test_templates, "Test commands". A timeline there is a run here.
 
@@ -232,6 +235,7 @@ fn commands_in(
         }
     }
 
+    // At least one command must run while there are faults.
     if !commands.iter().any(|it| it.role.meets_faults()) {
         let template = template.display();
         return Err(format!(
@@ -281,6 +285,8 @@ fn command_of(file: &TemplateFile, role: TestRole) -> Result<TestCommand, String
 
     // A file in a container is started through this program's own executable.
     if let Some((node, inside)) = &file.container {
+        // These are the words of a command that enters the container. The first is the program,
+        // which is set below.
         let words = container_command(&format!("{{container@{node}}}"))
             .into_iter()
             .flatten();
