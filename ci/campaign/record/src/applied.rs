@@ -1,6 +1,7 @@
-//! Tracks how far each node of a service lags, from the `applied` lines in the nodes' logs. A
-//! node's *gap* is the number of new entries that any node has applied since that node's last such
-//! line.
+//! Tracks how far each node of a service lags, from the `applied` lines in the nodes' logs. Such a
+//! line says that a node has applied an entry, and the manifest gives its pattern under
+//! `log-means`. A node's *gap* is the number of new entries that any node has applied since that
+//! node's last such line.
 //!
 //! Indexes are not compared: they may be any text, and a snapshot skips some.
 
@@ -43,6 +44,7 @@ impl AppliedLines {
     /// leaders log their entries.
     pub fn progress_of(&self, node: Node) -> Option<(u64, u64)> {
         let position = self.positions.get(&node).copied().unwrap_or(0);
+        // With fewer copies than this, followers do not seem to log the entries that they apply.
         (self.copies >= GAP_MIN).then_some((position, self.entries))
     }
 

@@ -4,7 +4,7 @@
 //! Each invariant says that a *subject* has only one value. A term has one leader (Raft paper,
 //! §5.2), a node has one vote per term (§5.2), an index has one command (§5.4.3), and a transaction
 //! has one decision. Built-in nodes also report their terms, which must never fall below a promised
-//! term (figure 2; PMS §2.5).
+//! term (figure 2; Lamport, "Paxos Made Simple", §2.5).
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
@@ -43,8 +43,9 @@ pub struct Claims {
     pub contradictions: BTreeMap<ClaimKind, Contradiction>,
     /// The number of claims beyond [`SUBJECTS_MAX`].
     pub unchecked: u64,
-    /// True if old subjects are dropped to make room for new ones. The user has not asked for the
-    /// check in that case, so it must not make the verdict of a long run unknown.
+    /// True if old subjects are dropped to make room for new ones. That is set for built-in
+    /// protocols, whose claims are checked without any request from the user. A full table must not
+    /// make the verdict of a long run unknown then.
     pub keeps_only_recent: bool,
     /// For each subject: the hash of its first value, the first claim, and the position of the
     /// entry if the claim is about an applied entry.
@@ -103,6 +104,7 @@ pub struct Contradiction {
 /// A log line or a probe's response that a pattern has matched.
 pub struct Statement<'a> {
     pub kind: ClaimKind,
+    /// The regular expression that has matched, from the manifest or from a built-in protocol.
     pub pattern: &'a str,
     pub groups: BTreeMap<&'a str, &'a str>,
     pub service: Option<&'a str>,
@@ -118,7 +120,8 @@ impl Statement<'_> {
         let group = |name| self.groups.get(name).copied();
         let value = self.kind.value().map_or(Some(""), group)?;
         let voter = match (self.kind, group(LogMeanings::VOTER)) {
-            // A candidate may count its own vote before that is durable.
+            // The value of a vote is its candidate, so this is a vote for oneself. A candidate may
+            // count that before it is durable.
             (_, Some(voter)) if voter == value => return None,
             (_, Some(voter)) => Some(Voter::Named(voter.to_owned())),
             (ClaimKind::Voted, None) => Some(Voter::Writer(self.node)),
@@ -162,6 +165,7 @@ impl Claims {
             return;
         }
 
+        // The position of an applied entry among its service's entries. Other claims have none.
         let mut place = 0;
         if statement.kind == ClaimKind::Applied && subject.shard.is_none() {
             let first = self
@@ -192,6 +196,7 @@ impl Claims {
         if self.keeps_only_recent && self.first.len() >= 2 * RECENT_SUBJECTS {
             self.forget_older_half();
         }
+        // Each entry of `first` holds the hash of the first value (`.0`) and its claim (`.1`).
         let is_full = self.first.len() >= SUBJECTS_MAX;
         match self.first.entry(subject) {
             Entry::Vacant(_) if is_full => self.unchecked += 1,

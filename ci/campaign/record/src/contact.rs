@@ -34,7 +34,8 @@ pub struct ContactEvidence {
     pub run_folder: PathBuf,
     /// True if the tests were given a path in `run_folder`.
     pub knows_node_files: bool,
-    /// True if all drivers were tried before the load, when nothing else talked to the nodes.
+    /// True if every command that makes load was tried before the load, when nothing else talked to
+    /// the nodes. Antithesis calls those commands drivers.
     pub were_drivers_tried: bool,
 }
 
@@ -65,7 +66,7 @@ impl ContactEvidence {
         }
 
         // No packet is clearly a test's. Contact is still possible among the polls, or through a
-        // Unix socket.
+        // Unix socket. A command without a trial has run only among the polls.
         let may_hide_in_polls =
             self.is_leader_polled && (self.can_know_address || !self.were_drivers_tried);
         let mut sockets = traffic.unix_sockets.iter();
@@ -84,6 +85,7 @@ fn was_probing(fault: &FaultReport, at: Duration) -> bool {
     // A rolling restart probes each node before it hits the next one.
     let may_roll = fault.fault.ends_processes() && fault.targets.len() > 1;
     let scope = fault.fault.info().strikes;
+    // These faults are requests to the cluster, or the manifest's own commands. Both talk to nodes.
     let has_commands = matches!(scope, FaultScope::Cluster | FaultScope::Anything);
 
     let times = fault.times;

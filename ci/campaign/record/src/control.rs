@@ -21,15 +21,16 @@ pub const FOLDER: &str = "control";
 /// The factor by which a control may be slower than its run before it is given up.
 const SLOWDOWN_MAX: u32 = 2;
 
-/// The number of executions that a control needs on top of its run's passes: one more pass, and at
-/// least four interruptions with a pass after each.
+/// The number of executions that a control needs on top of its run's passes. It needs one more
+/// pass. It then kills the tests partway through at least four times, as a fault might, and they
+/// must pass after each kill.
 const FURTHER_EXECUTIONS: u32 = 9;
 
 /// The part of a run that a control repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Experiment {
-    /// The user's test suite. It has not passed since a fault, which may have cut its clean-up
-    /// short.
+    /// The user's own tests, here called the *suite*. They have not passed since a fault, which may
+    /// have cut their clean-up short.
     Suite(SuiteCourse),
     /// The load. The nodes are ready but do not serve, perhaps because of a rate limit or a long
     /// queue.
@@ -94,6 +95,8 @@ impl Experiment {
     pub fn time_limit(self, plan: &Plan, record: &RunRecord) -> Duration {
         let start = record.timeline.time_of(Phase::Start..=Phase::Start);
         let start = start.map_or(Duration::ZERO, |it| it.end - it.start);
+        // For a load, count only the burst of contention here. `deadlines.control()` below covers
+        // the rest.
         let work = match (self, &record.tests) {
             (Experiment::Suite(course), Some(tests)) => course.time_of_executions(tests),
             _ => plan.load.pressure.0,
@@ -117,6 +120,8 @@ impl LoadCourse {
             return None;
         }
 
+        // `unanswered` lists the nodes that left final reads open. `slow` means that a node kept
+        // its clients waiting.
         Some(LoadCourse {
             successes: meter.phase(Phase::Load).counts.ok,
             writes: meter.load_writes,
@@ -144,6 +149,8 @@ pub fn find_faultless_hang<'a>(plan: &Plan, course: &'a Course) -> Option<&'a La
     let hung_nodes = course.unanswered.iter().flatten().filter(|it| it.slow);
     let has_all_hung = hung_nodes.count() == usize::from(plan.system.client_nodes());
     let is_untouched = course.faults.is_empty() && course.rounds.is_empty();
+    // `stuck` means that the cluster did not serve after the load. The lapse says which kind of
+    // operation failed for longer than the recovery limit.
     if !has_all_hung || !is_untouched || course.stuck.is_none() {
         return None;
     }
@@ -190,6 +197,7 @@ fn ends_in_outage(course: &Course) -> bool {
         let has_hung_alone = lapse.has_hung && missed.iter().any(|it| Some(it.node) == lapse.node);
         return !(has_hung_alone && course.faults.is_empty());
     }
+    // No service after the heal, or none from the remaining nodes while a minority was down.
     course.stuck.is_some()
         || course
             .survivors

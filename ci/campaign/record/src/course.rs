@@ -37,7 +37,8 @@ pub struct Course {
     pub rounds: Vec<RoundReport>,
     /// The reason why a script of the plan did not get its rounds.
     pub unreached: Option<String>,
-    /// The `expect` that failed, with the time in the history at which it did.
+    /// The step `expect` whose command did not print what it should, with the time in the history
+    /// at which it failed.
     pub unmet: Option<(Duration, UnmetExpectation)>,
     /// True if a round ended halfway through changes that no heal undoes. The nodes are left as
     /// they are.
@@ -57,6 +58,8 @@ pub struct Course {
     /// The time in which the cluster served. `None` if a violation, a breakdown or a flood ended
     /// the load.
     pub uptime: Option<LoadUptime>,
+    /// The transactions that stayed in doubt while their coordinator was away. `None` without
+    /// transactions.
     pub blocked: Option<BlockedTxns>,
     /// Set if the user has asked for each fault.
     pub orders: Option<UserOrders>,
@@ -66,7 +69,8 @@ pub struct Course {
     /// The nodes that were restarted, but neither become ready nor make progress. `healing` has an
     /// entry for each.
     pub hung_nodes: Vec<NodeNumber>,
-    /// The service of the remaining nodes during the last fault, which leaves a few nodes broken.
+    /// The outcome of the check that the remaining nodes serve during the last fault, which leaves
+    /// a few nodes broken.
     pub survivors: Option<MinorityLoss>,
     /// The time from the heal until the cluster served again.
     pub recovered: Option<Duration>,
@@ -81,14 +85,16 @@ pub struct Course {
     /// Nodes that left final reads unanswered.
     pub unanswered: Option<Vec<MissedReads>>,
     pub settlement: Settlement,
+    /// The outcome of comparing the replicas' states.
     pub digests: Digests,
     /// True if the traces show every property that a protocol promises for the end of a run.
     pub has_met_ends: bool,
-    /// The phases whose wait for reads got extra time on an overloaded host, and saw no change in
-    /// that time.
+    /// The phases whose wait for reads got extra time to make up for an overloaded host, and saw no
+    /// change in that time.
     pub made_up_waits: Vec<Phase>,
 
-    // The control, if a verdict depends on one.
+    // The control, if a verdict depends on one: the load or the user's tests (the experiment),
+    // repeated on a fresh system without faults.
     pub control: Option<(Experiment, ControlOutcome)>,
 
     // An early end.
@@ -139,7 +145,8 @@ impl Course {
         same.map_or(Duration::ZERO, |it| length(&it.time))
     }
 
-    /// Returns the violation of the rule for recovery, if there was one.
+    /// Returns the lapse, if there was one: a kind of operation that failed for longer than the
+    /// recovery limit.
     pub fn lapse(&self) -> Option<&Lapse> {
         match &self.breakdown.as_ref()?.symptom {
             Symptom::Lapse(lapse) => Some(lapse),
@@ -181,7 +188,9 @@ pub enum Symptom {
     /// write.
     StaysBehind(String, u64),
     FailingTest,
+    /// Eventual reads stayed wrong, so background work made no progress.
     StalledWork,
+    /// No job of the workload `jobs` ran.
     StalledJobs,
     UnreadKeys,
     /// No job was accepted. The rule for recovery usually notices this first.
@@ -189,8 +198,8 @@ pub enum Symptom {
     /// Reads kept lacking acknowledged writes, although they may lag only for a while.
     MissingWrites,
     DivergedReplicas,
-    /// Writes stalled at the remaining nodes during a fault that `serves-without` covers.
-    /// `minority-down` repeats that fault.
+    /// Writes stalled at the remaining nodes, although the contract's `serves-without` promises
+    /// service without the missing ones. The next round, `minority-down`, repeats that fault.
     NoFailover,
 }
 

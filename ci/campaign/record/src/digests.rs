@@ -14,6 +14,7 @@ pub struct Replica {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ReplicaLag {
+    /// The replica that stays behind.
     pub stays: Replica,
     /// The most advanced replica.
     pub ahead: Replica,
@@ -37,6 +38,7 @@ pub struct StateDifference {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Digests {
+    /// The run ended before the comparison.
     #[default]
     Skipped,
     /// The system does not report digests, or has a single node.

@@ -1,4 +1,6 @@
-//! The executions of the user's tests, and their outcomes.
+//! The executions of the user's tests, and their outcomes. These tests are commands from the
+//! command line or the manifest. `tribunal_conduct` runs them, and `tribunal_judge` reads this
+//! record.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,7 +17,8 @@ const LINES_IN_ERROR: usize = 4;
 /// The stages of a run in their order, as its tests see them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TestStage {
-    /// Before the load. Only passes are recorded: anything else is repeated, or ends the run.
+    /// Before the load. Only executions that pass are recorded. After any other end, the command is
+    /// tried again or the run ends.
     Trial,
     Load,
     Heal,
@@ -23,6 +26,7 @@ pub enum TestStage {
     Drain,
     /// Running executions are killed, instead of finishing.
     Kill,
+    /// After the recovery, the last commands run, and must pass.
     Last,
 }
 

@@ -18,7 +18,7 @@ pub struct FaultExposure {
     /// Faults that an operation could still meet.
     current: BTreeSet<u64>,
     /// The nodes that get clients, if the system also has nodes without clients. Any operation may
-    /// depend on one of those.
+    /// depend on a node without clients.
     client_nodes: Option<Vec<String>>,
 }
 
@@ -98,7 +98,9 @@ impl FaultExposure {
         kinds.into_iter().map(str::to_owned).collect()
     }
 
-    /// Returns whether a fault on the network or on another node is in place.
+    /// Returns whether a fault on the network or on another node is in place. The harness asks this
+    /// when a node exits, because the node may have given up for lack of its peers. A fault with an
+    /// empty list of nodes counts only if it is on the network.
     pub fn may_lack_peers(&self, node: &str) -> bool {
         let mut open = self.current().filter(|(_, fault)| fault.is_open);
         open.any(|(_, fault)| {

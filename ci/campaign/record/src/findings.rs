@@ -1,5 +1,6 @@
 //! Collects the results of a run's assertions, the first failure of each, and problems with reading
-//! the nodes' logs.
+//! the nodes' logs. An assertion is a pattern for log lines, or comes from one of Antithesis's SDKs
+//! in a node or a test.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -34,6 +35,7 @@ pub enum LogGap {
 pub struct Findings {
     assertions: BTreeMap<(AssertionKind, String), AssertionReport>,
     failures: Vec<AssertionFailure>,
+    /// The terms, votes and decisions that nodes have logged.
     pub claims: Claims,
     /// The number of an SDK's lines that a kill cut off before their outcome was written.
     pub torn_lines: u64,
@@ -45,7 +47,7 @@ pub struct Findings {
     pub has_node_assertions: bool,
     /// True if a program has reported `setup_complete`.
     pub is_set_up: bool,
-    /// The number of quiet periods that commands have asked for.
+    /// The number of times that test commands have asked for a period without faults.
     pub quiet_periods: u64,
     /// A file from `logs` that no node has written.
     pub missing_log: Option<PathBuf>,
@@ -136,6 +138,8 @@ impl Findings {
 
 /// Returns the report of an assertion that has been declared, but has no outcome yet.
 fn declared(event: &AssertionEvent) -> AssertionReport {
+    // An assertion that must come true at some time begins as `NotMet`, and may become `Met`. One
+    // that must never fail is `Held` until it does.
     AssertionReport {
         kind: event.kind,
         message: event.message.clone(),

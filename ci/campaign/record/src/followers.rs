@@ -3,7 +3,7 @@
 //!
 //! Both refuse every request, and the error can have any wording. But a cluster has followers only
 //! if one node served at a time before the faults. Followers prove that they work when a quorum
-//! needs them, or by [their entries](super::applied).
+//! needs them, or by logging [the entries that they apply](super::applied).
 //!
 //! An *overlap* is two successes in a row at one node, with a success at another node in between.
 

@@ -139,6 +139,7 @@ impl DoubtTracker {
                 continue;
             }
 
+            // `Some(0)` is the neutral start for the maximum below. `None` would mean no end.
             let interval = all.entry(name).or_insert_with(|| BlockedSpan {
                 transaction: name.clone(),
                 coordinator,
@@ -196,6 +197,7 @@ fn overlaps(fault: &FaultReport, from: u64, until: u64) -> bool {
 /// with two sides.
 fn separates(fault: &FaultReport, one: &str, other: &str) -> bool {
     let is_named = |node: &str| fault.targets.iter().any(|target| target == node);
+    // A bridge names the one node that keeps all its links. The others are cut into halves.
     match fault.shape {
         None => false,
         Some(Shape::Bridge) => !is_named(one) && !is_named(other),

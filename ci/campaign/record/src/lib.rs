@@ -2,8 +2,9 @@
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
-//! The cluster and the conductor fill the record, and the judge reads it. It holds plain values,
-//! and no process handles.
+//! The cluster and the conductor (`tribunal_conduct`, which drives the phases) fill the record. The
+//! judge (`tribunal_judge`, which decides the verdict) reads it. The record holds plain values, and
+//! no process handles.
 //!
 //! | module | holds |
 //! |---|---|
@@ -72,6 +73,7 @@ pub struct RunRecord {
     /// The faults of the run, with those of its scenarios.
     pub schedule: Schedule,
     pub timeline: Timeline,
+    /// The outcome of each phase.
     pub course: Course,
     pub clients: ClientRecord,
     pub nodes: NodeRecord,
@@ -109,6 +111,8 @@ pub struct NodeRecord {
     pub detects: Option<DetectionBound>,
     /// The periods in which each node was the leader, if the nodes report that.
     pub leaders: Vec<Leadership>,
+    /// The periods in which all probes of a node had the same result. Unlike `leaders`, these also
+    /// show when a node was not leading.
     pub roles: Vec<ProbedRole>,
     /// The periods in which each node ran each version, if any node was upgraded.
     pub versions: Vec<VersionSpan>,
@@ -125,7 +129,8 @@ pub struct NodeRecord {
     /// The containers that exited with 0 without ever listening, each with the time of its exit in
     /// the run.
     pub finished_jobs: BTreeMap<Node, Duration>,
-    /// Descriptions of the containers that were never ready, or were repeated jobs.
+    /// Descriptions of the containers that were never ready, or that exit with 0 soon after each
+    /// start and are restarted.
     pub side_services: Vec<String>,
     /// The number of requests that each node has executed, if they share the work and report that.
     pub served: BTreeMap<Node, u64>,

@@ -16,8 +16,9 @@ pub trait LiveCheck: Send + Sync {
     /// Checks the keys that have had an operation since the last call.
     fn check_round(&self) -> BoxFuture<'_, RoundFinding>;
 
-    /// Finds the stale and eventual reads that are not right yet. If there are `suspects`, the other
-    /// keys are not checked.
+    /// Finds the stale and eventual reads that are not right yet. Both may lag, and must be right
+    /// only some time after the last change. If there are `suspects`, the other keys are not
+    /// checked.
     fn find_backlog(
         &self,
         suspects: Option<BTreeSet<Value>>,
@@ -37,13 +38,14 @@ pub enum RoundFinding {
     Violation,
 }
 
-/// The severity of wrong reads. A replica that is still behind makes stale reads look worse than
-/// they are.
+/// The severity of wrong reads. After mere stale reads, the rounds go on to look for lost writes. A
+/// replica that is still behind can make stale reads look like such a loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
     StaleReads,
     /// The last reads of two nodes differ, but one may be from a node that has stopped serving.
     Unclear,
+    /// More than stale reads, such as a lost write.
     Worse,
 }
 

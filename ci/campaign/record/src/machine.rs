@@ -7,17 +7,18 @@ use std::time::{Duration, Instant};
 
 use tribunal_terminal::units::HumanTime;
 
-/// The share of a wait that makes its deadline meaningless, if the harness was stalled for that
-/// long or a process lost that much to a crowded processor.
+/// A run waits for its system until a deadline, and a miss proves nothing if the host took too much
+/// of that wait. This share is too much if the harness was stalled for it, or a process lost it to
+/// a crowded processor.
 const SMALL_SHARE: f64 = 0.1;
 
 /// The share of a wait that makes its deadline meaningless, if a single thread waited that long for
 /// any reason.
 const LARGE_SHARE: f64 = 0.5;
 
-/// The shortest lost times that count, for the small and the large share. A short wait shares its
-/// samples with the work around it, such as the start of a program. A wait for the disk is seen
-/// only at the moment of a sample.
+/// The shortest lost times that count, for the small and the large share. Samples are too coarse
+/// for shorter times. They also cover the work around a short wait, such as the start of a program,
+/// and they see a wait for the disk only at one instant.
 const SMALL_TIME_MIN: Duration = Duration::from_secs(1);
 const LARGE_TIME_MIN: Duration = Duration::from_secs(10);
 
@@ -86,8 +87,9 @@ impl MachineLog {
             return Some(Shortage::Stalled(stalled));
         }
 
-        // If the run itself used half of the cores, its nodes may be spinning and crowding each
-        // other out. That is no shortage.
+        // If the run itself used half of the cores, it has had its share of the host
+        // (`has_had_machine`). Its nodes may be spinning and crowding each other out, which is no
+        // shortage.
         let running = total(|it| it.threads.running);
         let has_had_machine = share(running) >= self.cores as f64 / 2.0;
         let factor = total(|it| it.threads.queued).div_duration_f64(running);

@@ -26,8 +26,9 @@ const SLOWEST_US: u64 = 600_000_000;
 /// broken connection, since timeouts are hardly ever set lower.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
-/// Refusals are usual if more than one in this many requests is refused. Even with each key on
-/// three of four nodes, more than that share goes to a wrong node.
+/// Refusals are usual if more than one in this many requests is refused. A sharded system refuses
+/// more: even if three of four nodes have each key, a quarter of the requests go to a node without
+/// it.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -83,7 +84,8 @@ pub struct LoadMeter {
     /// The operations before the first fault that a healthy node with their key would accept.
     before_faults: OpCounts,
     pub first_ok: Option<Duration>,
-    /// The times in which the commands of a script, or its late nodes, may have kept the system from serving.
+    /// The times in which a script may have kept the system from serving: with its commands, or
+    /// with nodes that stay down until it starts them.
     pub interventions: Vec<Range<Duration>>,
     outages: OutageLog,
     /// The outages of reads. This field and the next two cover only the load.
@@ -154,6 +156,8 @@ impl LoadMeter {
     /// Updates the outages of the whole cluster.
     fn record_service(&mut self, sample: &OpSample<'_>) {
         let asked = sample.at.saturating_sub(sample.latency);
+        // An operation that hung through an outage can lengthen the longest wait, but opens no
+        // outage.
         if sample.phase != Phase::FinalReads {
             self.outages.record_wait(asked);
         }
@@ -168,6 +172,8 @@ impl LoadMeter {
         if sample.phase == Phase::FinalReads {
             return;
         }
+        // Outside the load, a refusal that a healthy system may give only shows that a client
+        // tried.
         if sample.refusable && sample.phase != Phase::Load {
             self.outages.record_request(asked);
         } else {

@@ -14,8 +14,8 @@
 //! move. In that case each node must respond, and one must serve.
 //!
 //! The same rule therefore holds between rounds, in a timed schedule, while a minority is down, in
-//! the final reads and in the control run. A node is compared with its *baseline*, its behaviour
-//! before the first fault.
+//! the final reads, and when a control run repeats the load without faults. A node is compared with
+//! its *baseline*, its behaviour before the first fault.
 //!
 //! A built-in system redirects its clients, so a refused read may only mean that a node is busy.
 //! Its reads show that roles may move only if a node refused all of them before the first fault.
@@ -33,8 +33,8 @@ use tribunal_nemesis::Node;
 use self::account::{Account, Baseline, Streak};
 pub use self::debt::{Debt, Lapse, OperationKind};
 
-/// The time for which a wait expects a request. If no client sends it by then, the wait goes on
-/// without it.
+/// After a heal, the run waits until new requests have paid all debts. This is the time for which
+/// it expects such a request. If no client sends one by then, the wait goes on without it.
 const REQUEST_WITHIN: Duration = Duration::from_secs(2);
 
 /// The time within which a client tries again after a failure, at the usual rate.
@@ -113,6 +113,8 @@ pub struct WaitStart {
 /// from the beginning of the history.
 pub struct RecoveryRule {
     terms: RecoveryTerms,
+    /// For each kind and node: the baseline, and the *streaks* of requests since the last success
+    /// and since the last response.
     accounts: BTreeMap<OperationKind, BTreeMap<Node, Account>>,
     next_request: u64,
     first_success: Option<Duration>,
@@ -159,6 +161,8 @@ impl RecoveryRule {
     pub fn note_fault(&mut self, id: u64) {
         self.has_had_fault = true;
         self.open_faults.insert(id);
+        // The system has promised to serve through the absence only, and not through a further
+        // fault.
         self.set_absence(None);
     }
 
@@ -258,8 +262,10 @@ impl RecoveryRule {
 
     /// Applies the rule, and keeps its first lapse.
     pub fn apply(&mut self, now: Duration) {
-        // The debts of one outage begin a moment apart, and the broadest describes it best. So a
-        // broad debt that is close to the limit holds back a narrower one that has reached it.
+        // The debts of one outage begin a moment apart, and the broadest describes it best. All
+        // reads or writes are broader than one named operation, and the cluster is broader than a
+        // node. So a broad debt that is close to the limit holds back a narrower one that has
+        // reached it. Only debts whose failures are too many for bad luck count.
         let limit = self.limit();
         let mut debts = self.debts(now).into_iter();
         let broadest = debts.find(|it| it.is_beyond_chance() && it.age() >= limit * 3 / 4);
@@ -297,7 +303,8 @@ impl RecoveryRule {
             let is_usual = self.is_frequent(&debt.kind)
                 && !(debt.kind.is_named() && debt.node.is_some() && self.has_roles());
             // Keep a debt if no request since the start of the wait has paid it. `None` is less
-            // than any `Some`.
+            // than any `Some`. A rare kind is awaited only if it is suspicious: a healthy system
+            // would seldom fail it so often in a row.
             debt.last_paid < Some(start.first_request)
                 && (is_usual || debt.is_suspicious() || self.absence.is_some())
                 && now < self.next_try_by(debt, start)
@@ -322,6 +329,7 @@ impl RecoveryRule {
         let has_client = self.terms.has_writers_everywhere
             || debt.node.is_none()
             || debt.kind == self.terms.probe;
+        // A debt that has not failed and may have no client is not awaited, so its time is zero.
         match &debt.failing {
             Some(_) if has_client => Duration::MAX,
             // Its client may have turned to another node for good.
@@ -372,6 +380,7 @@ impl RecoveryRule {
         let by_node = &self.accounts[kind];
         let may_any_serve =
             self.has_roles() || by_node.values().any(|it| it.baseline.has_only_refused());
+        // An empty streak stands for such a node. It is not failing, so the debt cannot age.
         let unasked = Streak::default();
         let mut streaks = Vec::new();
         for node in self.present_nodes() {
@@ -467,6 +476,7 @@ impl RecoveryRule {
         if self.terms.can_redirect && *kind == self.terms.probe {
             return !self.baselines(kind).any(Baseline::has_only_refused);
         }
+        // A baseline is reliable if at most a fifth of its responses are refusals.
         self.baselines(kind).all(Baseline::is_reliable)
     }
 

@@ -1,4 +1,5 @@
-//! The record of the user's tests in one run.
+//! The record of the user's tests in one run. They are a single command, or a *template*: a folder
+//! of commands in the form of Antithesis.
 
 use std::sync::Arc;
 
@@ -13,7 +14,8 @@ pub struct TestRecord {
     pub plan: Arc<TestPlan>,
     /// The executions, in the order in which they ended.
     pub executions: Vec<Execution>,
-    /// True if no `finally_` command could run, because an earlier execution was killed.
+    /// True if no `finally_` command of a template could run, because an earlier execution was
+    /// killed. Such a command checks the system after all others have finished.
     pub has_skipped_finally: bool,
     /// True if a command is given a path in the run's folder, where the nodes have their files.
     pub knows_node_files: bool,
@@ -21,8 +23,8 @@ pub struct TestRecord {
 }
 
 impl TestRecord {
-    /// Returns whether this failure is that of an ordinary suite which has not passed again after
-    /// the heal.
+    /// Returns whether this failure is that of an ordinary test command which has not passed again
+    /// after the heal. Such a command was not written for faults, and may fail under them.
     pub fn is_missed_recovery(&self, failed: &Execution) -> bool {
         let is_suite = self
             .plan

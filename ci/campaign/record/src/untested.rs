@@ -43,6 +43,8 @@ pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMet
     if !must_every_node_serve(info, workload) {
         return Vec::new();
     }
+    // A follower refuses clients in a cluster where only one node served at a time before the
+    // faults.
     let followers = meter.last_responses.followers();
     let nodes = meter
         .by_node()
@@ -57,6 +59,8 @@ pub fn must_every_node_serve(info: &SystemInfo, workload: &WorkloadInfo) -> bool
     let Some(service) = info.client_service() else {
         return false;
     };
+    // For some kinds of system, Tribunal knows workloads in which a node may answer only with
+    // errors.
     let with_standbys = info.conventions.workloads_with_standbys;
     !service.has_standbys && !workload.has_only_tests() && !with_standbys.contains(&workload.name)
 }
@@ -115,8 +119,9 @@ fn needs_every_node(system: &SystemPlan) -> bool {
     system.info.is_users_protocol() && !(1..=system.nodes).any(can_do_without)
 }
 
-/// Returns the faults under which a success shows that a run has tested something. Most holds last
-/// only for milliseconds, so held links count only in a run without other faults.
+/// Returns the faults under which a success shows that a run has tested something. The fault
+/// `held-links` delays the data of some links, mostly for only milliseconds. So it counts only in a
+/// run without other faults.
 fn significant_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
     let effective = faults.iter().filter(|it| it.effective).cloned();
     let (holds, others): (Vec<_>, Vec<_>) =
@@ -126,7 +131,8 @@ fn significant_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
 
 /// Returns whether this fault lasts for a while, during which most nodes run.
 fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
-    // Among several services, any single node may be one that all others need.
+    // Among several services, any single node may be one that all others need. So may the
+    // connections between two services, whose faults hit no node.
     let hit = nodes_hit(fault);
     if system.info.is_composed() && (hit.is_empty() || !system.serves_without(&hit)) {
         return false;

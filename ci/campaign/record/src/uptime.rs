@@ -42,7 +42,8 @@ pub struct LoadUptime {
     pub unexplained: Vec<Span>,
     /// The least time in which the cluster must serve.
     pub needed: Duration,
-    /// A value of `--recovery` that would help. `None` if a schedule sets the times of the faults.
+    /// A value of `--recovery`, the time between random faults, that would help. `None` if a
+    /// schedule sets the times of the faults.
     pub better_recovery: Option<Time>,
 }
 
@@ -63,17 +64,17 @@ impl LoadUptime {
         faults: &[FaultReport],
         load: Span,
     ) -> LoadUptime {
-        // A test takes its time, and may have its only result after the heal.
+        // The user's test commands take their time, and may have their only result after the heal.
         if plan.load.workload.has_only_tests() {
             return LoadUptime::without_outages(length(&load));
         }
 
-        // The cluster must serve for half of the time, or a quarter if the user set it. That user
-        // may want a short run with many faults.
+        // The cluster must serve for half of the time, or a quarter if the user set `--time`. That
+        // user may want a short run with many faults. `can_grow` is true if there is no `--time`.
         let divisor = if plan.time.can_grow { 2 } else { 4 };
         let mut planned = plan.time.length.0;
         if plan.load.workload.has_jobs() {
-            // A load of jobs ends with its last fault.
+            // A workload that submits jobs to a job queue ends with its last fault.
             planned = planned.min(length(&load));
         }
 
@@ -86,7 +87,8 @@ impl LoadUptime {
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
             // A system of several services rightly serves nothing while its only database is away.
-            // Paced faults take a cluster down again as soon as it has served.
+            // *Paced* faults each wait until the cluster serves again, and then take it down at
+            // once.
             let expects_outages = plan.system.info.is_composed() || plan.is_paced();
             if expects_outages && causes.unexplained_part(&outage).is_none() {
                 continue;
@@ -127,6 +129,7 @@ impl OutageCauses {
     fn new(plan: &Plan, meter: &LoadMeter, faults: &[FaultReport]) -> OutageCauses {
         let injected = faults.iter().filter(|it| it.outcome != Outcome::Skipped);
         let mut faults: Vec<Span> = injected.map(fault_window).collect();
+        // A scenario's commands and nodes that start late may also stop the service.
         faults.extend(meter.interventions.iter().cloned());
         faults.sort_by_key(|span| span.start);
 
@@ -164,6 +167,8 @@ impl OutageCauses {
         }
 
         let rest = explained_until..outage.end;
+        // The whole outage had to exceed the usual gaps of this load. Its rest only has to reach
+        // the fixed minimum.
         if length(&rest) < UNEXPLAINED_MIN {
             return None;
         }
@@ -178,6 +183,8 @@ fn time_to_recover(plan: &Plan) -> Duration {
         return plan.recovery_limit();
     }
 
+    // Take the longest of: the usual time, four election timeouts (`blocked_after` is two),
+    // `--recovery`, the system's promise, and the start of its slowest service.
     RECOVERY_USUAL
         .max(2 * plan.system.blocked_after())
         .max(plan.faults.draw.recovery.unwrap_or_default().0)

@@ -1,5 +1,6 @@
-//! The record of one node's responses to one kind of operation, which the rule for recovery keeps.
-//! Requests are identified by their numbers. A *stretch* is a time in which the system must serve.
+//! The record of one node's responses to one kind of operation. The parent module keeps these for
+//! its rule: without a fault, each kind must work again within a limit. Requests are identified by
+//! their numbers. A *stretch* is a time in which the system must serve.
 
 use std::iter::Sum;
 use std::time::Duration;
@@ -11,8 +12,9 @@ use crate::uptime::Span;
 /// failure.
 const BASELINE_RESPONSES: u64 = 50;
 
-/// A node is reliable if it refuses at most one in this many requests. Even with each key on three
-/// of four nodes, more than that share goes to a wrong node.
+/// A node is reliable if it refuses at most one in this many requests. A sharded system refuses
+/// more: even if three of four nodes have each key, a quarter of the requests go to a node without
+/// it.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Default)]
@@ -58,6 +60,7 @@ impl Account {
         self.unanswered.last_success.is_some()
     }
 
+    /// Begins a new stretch, in which only requests from `next_request` on count.
     pub fn restart(&mut self, next_request: u64) {
         self.unserved.restart(next_request);
         self.unanswered.restart(next_request);
@@ -82,6 +85,8 @@ impl Account {
                 self.unanswered.add_success(number, next_request);
             }
             Response::Declined => {
+                // A healthy system declines some operations, such as a `cas` that expects another
+                // value. That is a response, and neither a success nor a failure.
                 self.unserved.withdraw(number, at);
                 self.unanswered.add_success(number, next_request);
             }
@@ -136,8 +141,9 @@ impl Sum for Baseline {
 }
 
 impl Streak {
-    /// Returns the span in which all these streaks have been failing. `None` if one of them is not
-    /// failing, or gets no more requests.
+    /// Returns the span in which all these streaks have been failing, from the latest start until
+    /// the latest failure of any. A streak has had no success since its own last failure, so it
+    /// still counts then. `None` if one of them is not failing, or gets no more requests.
     pub fn common_time(streaks: &[&Streak], now: Duration, idle_max: Duration) -> Option<Span> {
         let times = streaks.iter().map(|it| it.time_until(now, idle_max));
         let times: Vec<Span> = times.collect::<Option<_>>()?;

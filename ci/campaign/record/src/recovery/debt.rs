@@ -1,5 +1,6 @@
-//! The demands of the rule for recovery. A *debt* is a kind of operation that must work, at one
-//! node or at any node. A *lapse* is a debt that stayed unpaid for longer than the limit.
+//! The demands of the rule for recovery: without a fault, each kind of operation must work again
+//! within the recovery limit. A *debt* is a kind of operation that must work, at one node or at any
+//! node. A *lapse* is a debt that stayed unpaid for longer than the limit.
 
 use std::fmt;
 use std::time::Duration;
@@ -45,6 +46,7 @@ pub struct Debt {
     /// The number of failures since the latest success, across all stretches.
     failures: u64,
     last_error: String,
+    /// The successes and refusals of this kind before the first fault, at all nodes.
     baseline: Baseline,
 }
 
@@ -80,6 +82,8 @@ impl OperationKind {
 }
 
 impl Debt {
+    /// Builds a debt from one streak for each node that could pay it. A *streak* is a node's
+    /// requests since its last success.
     pub(super) fn new(
         kind: OperationKind,
         node: Option<Node>,
@@ -90,6 +94,8 @@ impl Debt {
         let mut errors = streaks.iter().map(|it| it.last_error.as_str());
         let last_error = errors.find(|it| !it.is_empty()).unwrap_or("no response");
         let fewest_failures = streaks.iter().map(|it| it.failures).min().unwrap_or(0);
+        // Count the failures as if every node had had only the fewest. Many failures at one node
+        // say little while another, which may serve, has hardly been asked.
         Debt {
             kind,
             node,
