@@ -1,5 +1,6 @@
-//! A short run that tests the description of a system and its driver, but not the system itself.
-//! The first step that fails becomes a usage error, which says what to correct.
+//! `tribunal adapter check`: a short run that tests the manifest of a system and its driver, but
+//! not the system itself. The first step that fails becomes a usage error, which says what to
+//! correct.
 
 mod answers;
 mod faults;
@@ -83,6 +84,7 @@ pub fn run(
     plan: Plan,
     mut on_step: impl FnMut(AdapterStep) -> anyhow::Result<()> + Send,
 ) -> anyhow::Result<()> {
+    // `false`: the cluster is not left running afterwards.
     let plan = net_choice::enter_namespace(plan, false)?;
     let out = std::env::temp_dir().join(format!("tribunal-adapter-{:016x}", random_u64()));
     let folder = RunFolder::create(&out, &plan)?;
@@ -100,6 +102,7 @@ pub fn run(
 }
 
 async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> anyhow::Result<()> {
+    // A second signal prints no message.
     let mut interrupt = Interrupt::listen("stopping the nodes", "")?;
     let system = open_adapter(plan)?;
     let tests = plan.find_tests()?;
@@ -122,6 +125,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
     services::report_starts(plan, &cluster.run, report).await?;
     report("start", describe_start(plan, &cluster.run, began).await)?;
 
+    // Try the user's test commands from the manifest, if there are any.
     if let Some(tests) = tests {
         let tests = OwnTests::new(tests, plan, &cluster.run)?;
         tokio::select! {
@@ -160,6 +164,7 @@ async fn run_steps(plan: &Plan, folder: &RunFolder, report: &mut OnStep<'_>) -> 
 async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResult {
     let nodes = plural(plan.system.nodes, "node");
     let served = HumanTime(began.elapsed());
+    // If only the user's test commands use the system, no client has performed an operation.
     let done = if run.entry.has_only_tests() {
         ""
     } else {
@@ -179,7 +184,8 @@ async fn describe_start(plan: &Plan, run: &RunState, began: Instant) -> StepResu
     }
 }
 
-/// Performs operations, and applies the faults of a campaign.
+/// Runs all steps between the start and the stop. They try the driver, the `digest` and maintenance
+/// commands, the faults, and the patterns for the logs.
 async fn check_faults(
     plan: &Plan,
     folder: &RunFolder,
@@ -195,6 +201,7 @@ async fn check_faults(
         report("digest", check_digest(plan, &cluster.run).await?)?;
     }
 
+    // These are the manifest's `[maintenance]` commands, such as a compaction.
     let maintenance = &cluster.maintenance;
     if !maintenance.names().is_empty() {
         maintenance.try_all().await?;
@@ -209,12 +216,14 @@ async fn check_faults(
         report("damage", check_damage(cluster, &files))?;
     }
     for fault in plan.system.info.own_faults() {
+        // Without a service that defines the fault, any node will do. Take the last.
         let node = services::find_node_with(plan, fault).unwrap_or(nodes);
         let about = try_fault(cluster, fault, node).await?;
         report("fault", StepResult::without_note(about))?;
     }
 
     await_leader(cluster).await;
+    // The patterns of `log-means` find claims in the nodes' logs, such as terms and votes.
     let unmatched = cluster.run.outputs.unmatched_patterns();
     if !unmatched.is_empty() {
         let note = format!(

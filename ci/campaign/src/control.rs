@@ -60,6 +60,7 @@ impl Control<'_> {
         let Control { plan, progress, .. } = *self;
         let limit = experiment.time_limit(plan, self.record);
         let end = Instant::now() + limit;
+        // `Suite` stands for the user's test commands.
         let purpose = match experiment {
             Experiment::Suite(_) => {
                 "the suite keeps failing; trying it on a fresh system without faults"
@@ -77,7 +78,8 @@ impl Control<'_> {
         std::fs::create_dir(&path)?;
         let folder = RunFolder::open(&path)?;
 
-        // With the run's schedule, the nodes get the same clocks and disks, and so the same speed.
+        // Pass the run's schedule, although no fault is injected. Its kinds of fault decide whether
+        // the nodes start with a controllable clock and disk, which affects their speed.
         let schedule = &self.record.schedule;
         let start = ClusterStart {
             plan,
@@ -105,6 +107,7 @@ impl Control<'_> {
             () = sleep_until(end) => Ok(overdue),
             () = interrupt.wait() => Ok(ControlOutcome::Incomplete("it was cut short".to_owned())),
         };
+        // `false`: the cluster does not keep running.
         conductor.finish(false).await;
         outcome
     }

@@ -4,6 +4,11 @@
 //! failure before the sync can leave a log without that record. The node restarts on this disk and
 //! reads `x` as nil. No order explains that read after an acknowledged write: invalid.
 //!
+//! This is `tribunal crashes`. In its modules, a *call* is a system call that changes or syncs a
+//! file. A *crash point* is a position between calls at which a node may crash. A *disk* is the set
+//! of files that a crash leaves, and the *disk model* says which are possible. The *search* tries
+//! one disk after another, and has nothing to do with the model checker.
+//!
 //! | step | modules |
 //! |---|---|
 //! | start the nodes | `setup` |
@@ -62,12 +67,14 @@ const USUAL_TIME: Time = Time(Duration::from_secs(90));
 /// The size of the recording, and of the search through its crashes.
 pub struct SearchOptions {
     pub model: DiskModel,
+    /// The number of writes that the recorded workload performs.
     pub writes: u32,
     /// The services or nodes that lose power. Empty for all that write files.
     pub targets: Vec<String>,
     /// The time after which everything ends, even if crash points are left.
     pub limit: Option<Time>,
-    /// True if the search ends at the first violation, or when each crash point has had a disk.
+    /// True if the search makes only one pass. It then ends at the first violation, or when each
+    /// crash point has had a disk.
     pub is_one_round: bool,
     /// True if only the workload is crashed, and not recoveries or the first start.
     pub is_workload_only: bool,
@@ -103,9 +110,12 @@ pub fn run(
     out: &Path,
 ) -> anyhow::Result<CrashReport> {
     let began = Instant::now();
+    // `plan` has as few nodes as possible. `whole_cluster` has all, in case so few do not serve.
     let (plan, whole_cluster) = resolve(options)?;
     targets::check_names(&plan.system, &search.targets)?;
     let plan = enter_network(plan)?;
+    // A private machine gives a thread its own mounts and boot id. That needs a user namespace,
+    // which a process can only enter while it has one thread.
     let rights = PrivateMachine::obtain_rights();
 
     let folder = RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?;
@@ -141,6 +151,7 @@ impl TrialCluster {
         options: &SearchOptions,
         began: Instant,
     ) -> anyhow::Result<CrashReport> {
+        // Choose the requests that are sent after each restart.
         self.draw_requests();
         let end = options.describe_end();
         let status = StatusLine::start(began, "restarting with nothing lost".to_owned(), end);
@@ -154,6 +165,7 @@ impl TrialCluster {
                 began,
                 enough: options.enough(),
                 deadline: self.interrupt.deadline(),
+                // The time of a start: the longest restart so far, or else an estimate.
                 start: self
                     .slowest
                     .unwrap_or(run.first_start.max(intact_began.elapsed())),
@@ -208,6 +220,7 @@ impl TrialCluster {
     ) -> anyhow::Result<()> {
         let intact = run.intact();
         let disk = TrialDisk {
+            // Kill the nodes after their responses, and require them to answer once more.
             starts_twice: true,
             ..run.trial_disk(&intact)
         };

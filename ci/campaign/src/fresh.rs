@@ -2,6 +2,9 @@
 //! of such a scenario, and one for each sequence of other scenarios.
 //!
 //! New nodes have none of the earlier writes, so they need a history of their own.
+//!
+//! A *script* holds the steps of one scenario, and a *playlist* is the list of a campaign's
+//! scripts.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -52,6 +55,8 @@ impl<'a> FreshRuns<'a> {
     /// Returns the plan of the next run, or `None` if all passes are done or the time is up.
     pub fn next_plan(&self, elapsed: Duration) -> Option<Plan> {
         let time = self.plan.time;
+        // Without `--time`, the time can grow, and the number of passes ends the campaign. With it,
+        // passes go on until the time is up.
         let has_all_passes = time.can_grow && self.finished_passes >= self.playlist.repeat.max(1);
         if has_all_passes || self.runs > 0 && elapsed >= time.limit() {
             return None;
@@ -65,7 +70,7 @@ impl<'a> FreshRuns<'a> {
         if !time.can_grow {
             plan.time.most = time.length.0.saturating_sub(elapsed);
         }
-        // With the same seed, `any` would always choose the same node.
+        // With the same seed, a step such as `victim = any` would always choose the same node.
         plan.seed = plan.seed.wrapping_add(self.runs) & SEED_MAX;
         Some(plan)
     }
@@ -91,6 +96,7 @@ impl<'a> FreshRuns<'a> {
             return true;
         }
         self.count.add(script, met > 0);
+        // Give up if too many rounds of this script have missed a step.
         if self.count.has_given_up() {
             return true;
         }
@@ -104,6 +110,7 @@ impl<'a> FreshRuns<'a> {
     fn add_scenario(&mut self, new: &ScenarioReport) {
         match self.scenarios.iter_mut().find(|it| it.name == new.name) {
             Some(known) if known.result == ScenarioResult::Reached => known.times += new.times,
+            // Until a scenario has been reached, its latest result counts.
             Some(known) => known.clone_from(new),
             None => self.scenarios.push(new.clone()),
         }

@@ -13,7 +13,8 @@
 //! | [`tribunal_conduct`] | plan and cluster, to a record of what happened | no checker but the live check |
 //! | [`tribunal_judge`] | plan and record, to checks, notes and a verdict | no process of the system |
 //!
-//! This crate builds on those four:
+//! This crate builds on those four. Its private module `fresh` splits a campaign into several runs
+//! if scenarios ask for new nodes in each round.
 //!
 //! | module | does |
 //! |---|---|
@@ -101,6 +102,7 @@ pub fn read_plan(run: &Path, command: &str) -> anyhow::Result<Plan> {
              test again, or repeat only the faults: {program} run {file} -- COMMAND"
         );
     }
+    // From here on, all messages of this process use the system's names for its nodes.
     Plan::read_recorded(&file).inspect(|plan| plan.system.declare_names())
 }
 
@@ -116,6 +118,7 @@ pub type ScriptFollower = Box<dyn FnMut(&Script) -> serde_json::Value + Send>;
 
 /// Returns the name of the server whose processes can follow the paths of this model.
 pub fn server_of(system: &dyn System) -> anyhow::Result<&'static str> {
+    // A model may cover only a part of a system. It then uses that system's server.
     let server = system.part_of().unwrap_or(system.name());
     let servers = registered::all_servers();
     if servers.iter().all(|it| it.name != server) {

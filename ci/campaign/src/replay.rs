@@ -1,5 +1,8 @@
 //! Plans the runs with which `replay` tries to reproduce a failure. They end at the first
-//! violation. A *suspect* is a script that may have caused the failure.
+//! violation.
+//!
+//! A *script* holds the steps of one scenario, and a *playlist* is the list of a run's scripts. A
+//! *suspect* is a script that may have caused the failure.
 //!
 //! The likeliest suspect gets 20 rounds: more if they take less than 20 s, and fewer if they take more
 //! than 2 minutes. Up to two other suspects follow. A second run then plays all scenarios of the failed
@@ -14,8 +17,9 @@ use tribunal_scripts::{Playlist, Script};
 use crate::shrink::candidates::scripts_of;
 use crate::suspects::{FailedScripts, Suspect, usual_time};
 
-/// The usual number of rounds for the likeliest suspect. With the right roles, the rarest textbook
-/// bugs show in one round of five. This many rounds miss them once in a hundred times.
+/// The usual number of rounds for the likeliest suspect. If faults hit the right nodes, such as the
+/// leader, even the rarest seeded bugs show in one round of five. This many rounds miss them once
+/// in a hundred times.
 const USUAL_ROUNDS: u32 = 20;
 
 /// The time that a quick script is repeated for, because a crash must hit a short window.
@@ -36,7 +40,8 @@ const WHOLE_RUNS_MAX: usize = 5;
 
 pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>> {
     let suspects = match &plan.faults.playlist {
-        // `shrink` has already given this playlist enough rounds.
+        // Only `shrink` sets `failed`, the share of rounds that failed. It has already given this
+        // playlist enough rounds.
         Some(playlist)
             if playlist.failed.is_some()
                 && playlist.scripts.iter().all(Script::can_be_repeated) =>
@@ -54,6 +59,8 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
         return Ok(vec![plan.clone(); count]);
     }
 
+    // Some scripts, such as an upgrade, get only one try on the same nodes. Give the suspect
+    // several runs on new nodes, and then repeat the original run.
     if !suspects[0].script.can_be_repeated() {
         let alone = plan.with_playlist(Playlist::new(vec![suspects[0].script.clone()]), None);
         return Ok([vec![alone; WHOLE_RUNS_MAX], vec![plan.clone()]].concat());
@@ -68,6 +75,8 @@ pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>
 /// only on some of its nodes.
 fn repeat_whole_list(plan: &Plan, failure: &SavedReport) -> Plan {
     let mut whole = plan.clone();
+    // Repeat the list only if all scripts are optional: a round that misses a wait then leaves the
+    // verdict alone.
     if let Some(list) = &mut whole.faults.playlist
         && list
             .scripts
@@ -80,8 +89,9 @@ fn repeat_whole_list(plan: &Plan, failure: &SavedReport) -> Plan {
     whole
 }
 
-/// Returns one run with the scripts of the first and the last of `runs`, for a series that counts
-/// its failures.
+/// Returns one run with the scripts of the first and the last of `runs`. `replay --times` repeats
+/// that run, and counts its failures. The runs between the first and the last only repeat the
+/// first.
 pub fn join_runs(runs: &[Plan]) -> Plan {
     let (first, last) = (&runs[0], &runs[runs.len() - 1]);
     if first == last {
@@ -92,7 +102,7 @@ pub fn join_runs(runs: &[Plan]) -> Plan {
 }
 
 /// Returns a suspect's script with its number of rounds. Only the likeliest suspect, of rank 0,
-/// decides whether the replay has reached its goal.
+/// must complete its rounds for a valid verdict. The others are optional.
 fn loop_of((rank, suspect): (usize, &Suspect)) -> Script {
     let mut script = suspect.script.clone();
     script.rounds = suspect.rounds_in(LOOP_TIME_MIN).max(ROUNDS_MIN);

@@ -1,5 +1,6 @@
 //! Carries out one run in four steps: resolve the plan, start the cluster, conduct the load and
-//! faults, and check the record.
+//! faults, and check the record. The [`Conductor`] takes the running cluster through the phases of
+//! the run, and records what happens.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -47,7 +48,9 @@ pub enum FaultSource<'a> {
 }
 
 /// Carries out a plan in a new folder below `out`.
-/// Of several runs on fresh nodes, only the one that decides keeps its folder.
+///
+/// If a scenario has `fresh = true`, each of its rounds is a run on new nodes. Only the run that
+/// decides keeps its folder.
 pub async fn run(
     plan: &Plan,
     faults: FaultSource<'_>,
@@ -170,6 +173,8 @@ async fn run_once(
             None => conductor.run_phases(&mut interrupt).await?,
         }
 
+        // If all nodes hang in a run without faults, see whether they recover once the clients
+        // stop.
         if !leave_running && !plan.system.info.is_remote() && !interrupt.is_set() {
             tokio::select! {
                 () = conductor.watch_faultless_hang() => {}
@@ -185,6 +190,8 @@ async fn run_once(
 
     // Judge.
     record.timeline.enter(Phase::Check);
+    // A *control* repeats the load or the user's tests on a new system without faults. It runs only
+    // if that can change the verdict.
     let control = Control {
         plan,
         record: &record,
@@ -213,7 +220,8 @@ async fn run_once(
 fn create_folder(out: &Path, plan: &Plan, schedule: &Schedule) -> anyhow::Result<RunFolder> {
     let folder = RunFolder::create(out, plan)?;
     match plan.faults.playlist {
-        // The schedule of a playlist only has examples of faults, so it is not saved.
+        // A playlist holds the scripts of scenarios, whose faults are decided as they run. Its
+        // schedule only has examples of such faults, so it is not saved.
         Some(_) => folder.save_plan(plan, &Schedule::default())?,
         None => folder.save_plan(plan, schedule)?,
     }

@@ -4,8 +4,11 @@
 //! Each process receives the events of its node in the order of the path. After each event, its state,
 //! its disk and its outputs must have the fingerprints that the model checker computed.
 //!
-//! On a path, a free choice is a step of its own. A process cannot pause in the middle of a handler, so
-//! it gets the cases together with the event that leads to them.
+//! A handler may make a *free choice* among numbered *cases*, all of which the model checker tries.
+//! On a path, such a choice is a step of its own. A process cannot pause in the middle of a
+//! handler, so it gets the chosen cases together with the event that leads to them.
+//!
+//! A *turn* is a step that happens at one node.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -73,7 +76,7 @@ pub struct ScriptedCluster {
     folder: PathBuf,
     pub processes: BTreeMap<NodeId, ScriptedNode>,
     pub sent: Vec<SentMessage>,
-    /// The steps that the processes have repeated.
+    /// The steps that the processes have repeated. `None` is a step that happens at no node.
     pub taken: Vec<Option<Transition>>,
     /// The number of the current step.
     step: usize,
@@ -167,8 +170,8 @@ impl ScriptedCluster {
         }
     }
 
-    /// Does the host's part before a turn, such as a start or a delivery. Returns the input, if the
-    /// process gets one.
+    /// Does the work outside the node that comes before a turn, such as a start or a delivery.
+    /// Returns the input, if the process gets one.
     fn prepare_input(&mut self, turn: &Transition) -> anyhow::Result<Option<ScriptedInput>> {
         let node = turn.node;
         let mut input = ScriptedInput {
@@ -190,6 +193,7 @@ impl ScriptedCluster {
                 input.turn.event = Event::Start;
             }
             Event::Crash { damaged, .. } => {
+                // Let the process write the part of its pending data that survives this crash.
                 self.send(input.clone(), Vec::new())?;
                 // Dropping the process kills it at once.
                 drop(self.processes.remove(&node));
@@ -263,6 +267,8 @@ impl ScriptedCluster {
         let log = File::options().create(true).append(true).open(log)?;
 
         let mut command = Command::new(std::env::current_exe()?);
+        // With `--led`, the node has the model's configuration, and takes every input from its
+        // standard input.
         command
             .args(["node", self.server, "--node", &node.0.to_string()])
             .args(["--listen", "127.0.0.1:0", "--client", "127.0.0.1:0"])
@@ -305,6 +311,7 @@ impl ScriptedCluster {
     fn damage(&self, node: NodeId) -> anyhow::Result<()> {
         for file in fs::read_dir(node_folder(&self.folder, node.0).join("data"))? {
             let file = file?;
+            // The names of the files outside the journal begin with `BULK`.
             if file.file_name().to_string_lossy().starts_with(BULK) {
                 let mut bulk = Bulk(fs::read(file.path())?);
                 bulk.damage();
@@ -337,6 +344,8 @@ fn with_choices<'a>(
             break;
         };
         chosen.push(case);
+        // `pending` counts the writes that still wait for the disk. `left` has the outputs that
+        // have left the node.
         (whole.state, whole.disk, whole.pending) = (next.state, next.disk, next.pending);
         whole.left.extend(&next.left);
     }

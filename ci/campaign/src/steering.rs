@@ -2,8 +2,12 @@
 //!
 //! The code calls a trigger point a *moment*: a kind of file operation or log line, with numbers
 //! and ids masked. An *aimed* run targets moments, and a *blind* run has random faults. A *lead* is
-//! the load and the faults that led to a moment. An *attack* repeats a lead, with faults at its
-//! moments.
+//! the load and the faults that led to a moment, and a *situation* is a lead together with its
+//! moments. An *attack* repeats a lead, with faults at its moments.
+//!
+//! A *swarm* draws other random options for each run. A *ladder* is a series of ever longer outages
+//! of one node. A *drill* kills a node many times at the same few moments, such as a *rollover* to
+//! a new segment of its log. A *shard* is one of several parts of a soak that run side by side.
 //!
 //! ```text
 //!   blind run ──┐                    ┌── the most promising situation, again,
@@ -12,9 +16,9 @@
 //! ```
 //!
 //! A soak begins with its *opening*, which is the run of `tribunal run`. Unless that run has all
-//! kinds of fault, it is repeated while it reaches scenarios that were missing. Later, three runs
-//! of each round only walk. A short soak limits the opening, and then begins with the walk and the
-//! aimed runs.
+//! kinds of fault, it is repeated while it reaches scenarios that were missing. After that, the
+//! soak cycles through the kinds of run in `ROUND`, three of which only walk. A short soak limits
+//! the opening, and then begins with the walk and the aimed runs.
 //!
 //! | kind of run | faults |
 //! |---|---|
@@ -23,8 +27,9 @@
 //! | exploring | one node is unreachable for 1 to 75 s, under up to 10,000 operations a second |
 //! | aimed | repeats the leads of rare moments, and injects up to 12 faults there |
 //!
-//! `ROUND` has the order of the runs. The opening gets a third of the soak's time, or a minute. If
-//! a node creates a new kind of file on its return, the ordinary calls that follow are targets too.
+//! The opening gets a third of the soak's time, or a minute. If a node creates a new kind of file
+//! when it returns from an outage, the writes and syncs that follow are targets too, even if they
+//! are common elsewhere.
 //!
 //! This module only writes ordinary plans, scripts and schedules, so a replay needs nothing that the soak
 //! has learnt.
@@ -32,10 +37,11 @@
 //! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
 //! an instrumented program. Here the feedback is the calls on files and the lines of logs.
 //!
-//! Rare moments come first, and pairs of moment and fault that were never tried. The calls that need no
-//! fault are tried at every node, and again while a node catches up. A new moment in the recovery from
-//! an aimed fault is aimed at in turn; that run also repeats the first fault, which may be of another
-//! kind. When only tried pairs are left, blind runs take two of three turns from the aimed ones.
+//! Rare moments come first, and pairs of moment and fault that were never tried. The file
+//! operations that occur under the plain load are tried at every node, and again while a node
+//! catches up. A new moment in the recovery from an aimed fault is aimed at in turn; that run also
+//! repeats the first fault, which may be of another kind. When only tried pairs are left, blind
+//! runs take two of three turns from the aimed ones.
 //!
 //! A soak does not target log lines that it saw only once, files that end in `.pid` or `.lock`, or
 //! events that need another fault, such as a full disk. Where system calls cannot be intercepted,
@@ -151,7 +157,8 @@ const SHORT_ROUND: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk
 const OPENING_DIVISOR: u32 = 3;
 const OPENING_MIN: Duration = Duration::from_secs(60);
 
-/// If the best attack only repeats pairs, it gets one turn in this many. Blind runs get the others.
+/// If the top-ranked attack has only pairs of moment and fault that were tried before, it gets one
+/// aimed turn in this many. Blind runs get the others.
 const REPETITION_PERIOD: usize = 3;
 
 /// One of this many blind runs has scripts. The others have more time for random faults.
@@ -274,6 +281,7 @@ impl Steering {
             shard: part - 1,
             shard_count: parts,
             seconds_before: memory.as_ref().map_or(0.0, |it| it.seconds),
+            // `lacking` returns the reason, if any, why this host cannot intercept file operations.
             interception: match FaultScope::Disks.lacking(&[]) {
                 Some(_) => Interception::Impossible,
                 None => Interception::Untried,
@@ -283,6 +291,7 @@ impl Steering {
             } else {
                 None
             },
+            // Each shard begins with another stretch.
             stretches: StretchQueue::new((usual.seed as usize).wrapping_add(part), limit),
             swarm,
             memory,
@@ -365,8 +374,8 @@ impl Steering {
             .min(Duration::from_secs(share.as_secs()))
     }
 
-    /// Returns the next turn of `ROUND`. An urgent ladder takes the next aimed turn, and a later
-    /// exploring turn is aimed instead.
+    /// Returns the next turn of `ROUND`. A ladder is urgent if its outages have been too short so
+    /// far. It then takes the next aimed turn, and a later exploring turn is aimed instead.
     fn next_turn(&self) -> Turn {
         let turns_so_far = ROUND.iter().cycle().take(self.runs + 1);
         let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
@@ -384,6 +393,7 @@ impl Steering {
         let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
         self.blind_runs += 1;
         if !self.blind_runs.is_multiple_of(SCRIPT_PERIOD) {
+            // Turn off the scripts for this run, with the soak as the reason.
             drawn
                 .plan
                 .faults
@@ -409,6 +419,7 @@ impl Steering {
         }
 
         plan.faults.is_only_walk = true;
+        // The time can grow unless the user has set `--time`.
         if plan.time.can_grow {
             let time = WALK_TIME
                 .max(self.least_load())
@@ -417,7 +428,8 @@ impl Steering {
             plan.time.most = time;
         }
 
-        // Other runs of the soak have the kinds of fault that the walk leaves out.
+        // Other runs of the soak have the kinds of fault that the walk leaves out. Mark the faults
+        // as drawn, so that this run is not required to have every kind.
         plan.series = SeriesState::InSeries(DrawnParts {
             has_faults: true,
             ..DrawnParts::default()
@@ -478,7 +490,8 @@ impl Steering {
         let playlist = drill.write_scripts(usual, &mut rng)?;
         let time = (!usual.time.can_grow).then_some(usual.time.length);
 
-        // The drill gets the load of a schedule with the same faults.
+        // The drill gets the load of a schedule with the same faults. The schedule only serves to
+        // choose that load, and the scripts then replace it.
         let outline = usual.with_playlist(playlist.clone(), time).load_schedule();
         let alike = SteeredSchedule {
             faults: outline.ok()?.faults,
@@ -516,6 +529,7 @@ impl Steering {
             .steer(seed, &load, (&Schedule::default(), STRETCH_TIME))
             .ok()?;
         let mut plan = drawn.plan.with_playlist(playlist, None);
+        // Leave out the burst of contention with which a load usually begins.
         plan.load.pressure = Time::default();
         Some(ChosenRun {
             plan,
@@ -652,8 +666,8 @@ impl Steering {
 
         memory.seconds = self.seconds_before + passed.as_secs_f64();
         let windows = sightings::collect(&run.plan, report, &run.load(), &run.intent);
-        // Only an exploring run is sure to have the full load, and it usually has the small
-        // thresholds.
+        // Only an exploring run is sure to have the full load. It also usually has the small
+        // thresholds from `[vary]`, which make new segments and snapshots frequent.
         if let Intent::Explore(ladder) = &run.intent {
             self.drills.add(&windows, &ladder.lead().node);
         }
@@ -687,7 +701,8 @@ pub fn prefer_switch(plan: &mut Plan, limit: Duration) {
 /// The kinds of fault that a soak may aim. Empty if it cannot aim.
 fn aimable_kinds(swarm: &Swarm) -> Vec<FaultKind> {
     let usual = swarm.usual();
-    // Failure detectors need their faults at their own pace.
+    // A workload that checks failure detectors needs faults with its own timing, so none can be
+    // aimed.
     if !swarm.can_steer() || usual.system.info.is_remote() || usual.checks.judge == Judge::Detection
     {
         return Vec::new();

@@ -1,5 +1,9 @@
 //! Finds the scripts of a failed run, and the *suspects* among them that may have caused the
 //! failure. `replay` and `shrink` try the suspects first.
+//!
+//! A *script* holds the steps of one scenario. A round *counts* if it *meets its waits*: no `await`
+//! step runs out of time. A round of an *optional* script need not count. A *fresh* script has new
+//! nodes for each round.
 
 use std::time::Duration;
 
@@ -22,7 +26,7 @@ pub const SUSPECTS_MAX: usize = 3;
 pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 
 /// The time that a suspect's fault waits for a rare call, such as that of a snapshot. An ordinary
-/// run waits a few seconds and goes on, but this round must count.
+/// run waits a few seconds and goes on, but a replay proves nothing without this fault.
 const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
 
 /// The time for the final reads, the stop and the check of a small cluster.
@@ -47,6 +51,7 @@ pub struct Suspect {
 impl FailedScripts {
     pub fn of(plan: &Plan, report: &SavedReport) -> anyhow::Result<FailedScripts> {
         let mut found = match &plan.faults.playlist {
+            // Some script runs commands whose effects no heal undoes.
             Some(playlist) if playlist.scripts.iter().any(Script::leaves_changes) => {
                 FailedScripts::as_played(&playlist.scripts, report)
             }
@@ -54,12 +59,14 @@ impl FailedScripts {
             None => FailedScripts::of_schedule(plan, report)?,
         };
 
-        // Replace randomly chosen nodes with their roles. Users and drills mean the nodes that they
-        // name, so those stay.
+        // Replace randomly chosen nodes with their roles, unless the system has services. Users
+        // mean the nodes that they name, and so do the scripts that a soak aims at one node. Those
+        // nodes stay.
         for suspect in &mut found.suspects {
             if suspect.script.has_drawn_nodes && plan.system.info.stack().is_none() {
                 suspect.cast_in_roles(plan, report);
             }
+            // A script that has only one try cannot make up for a missed wait with another round.
             suspect.script.is_optional = !suspect.script.can_be_repeated();
             suspect.script.rounds = 1;
             wait_longer_for_rare_calls(&mut suspect.script);
@@ -113,12 +120,15 @@ impl FailedScripts {
                 continue;
             };
 
-            // A fixed system can meet the waits that this system has met, so the likeliest script
-            // must meet them.
+            // Once the bug is fixed, the system can still meet the waits that it has met in this
+            // run. So the likeliest script must meet them.
             let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
             if own_rounds.any(RoundReport::is_met) {
+                // The first suspect stops being optional. Later ones stay as they are.
                 found.all[round.script - 1].is_optional &= !found.suspects.is_empty();
             } else if script.is_optional && !script.is_fresh {
+                // If the violation is an outage, or cut the round short, a promised failover may be
+                // what went wrong. Its wait must then stay.
                 accept_miss(
                     &mut script,
                     round,
@@ -156,12 +166,15 @@ impl FailedScripts {
             all: scripts.clone(),
             suspects: Vec::new(),
         };
+        // In a paced run, each fault waits until the system works again, as a script does.
+        // Otherwise the faults keep their times, so the whole schedule becomes one script.
         if !plan.is_paced() {
             let mut whole = with_trigger_limit(script_of(&faults, Duration::ZERO), plan, load);
             whole.steps.push(Step::Sleep(load));
             found.all = vec![whole];
         }
-        // Keep the last fault only for an outage, since only liveness is checked under it.
+        // A schedule's `last` fault keeps a few nodes down at the end of the run. Keep it only for
+        // an outage, since only liveness is checked under it.
         let last = schedule.last.filter(|_| is_outage(report));
         found.all.extend(last.as_ref().map(minority_down));
 
@@ -203,6 +216,7 @@ impl Suspect {
         let earlier = leaders.filter(|it| it.from_ms <= self.began_ms);
         if let Some(leader) = earlier.max_by_key(|it| it.from_ms)
             && let Some(node) = parse_node(&leader.node)
+            // A script can name the leader only if this node's service reports one.
             && plan.leader_of(node).is_some()
             && let Some(script) = with_roles(&self.script, node, plan.system.nodes)
         {
@@ -277,10 +291,12 @@ fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) 
         script.steps.truncate(begun.max(1));
     }
 
+    // Steps are numbered from 1, and the last one that began was not completed.
     let completed = round.missed_step.unwrap_or(begun).saturating_sub(1);
     for step in script.steps.iter_mut().skip(completed) {
         match step {
             Step::Await(wait) if wait.condition.is_takeover() && needs_failovers => {}
+            // The contract promises that the survivors serve, so that wait stays required.
             Step::Await(wait) => wait.is_optional = wait.condition != Condition::Survivors,
             Step::Fault(fault) => fault.order.is_optional |= !round.cut_short,
             _ => {}

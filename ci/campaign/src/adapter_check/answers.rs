@@ -21,11 +21,13 @@ pub async fn judge_answers(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Op
     let Judge::History(checker) = plan.checks.judge else {
         return Ok(None);
     };
+    // No leaders are known, and `false` turns off the check of durability.
     let checks = history::check(checker, plan, folder, Roles::default(), false).await?;
     let check = checks.consistency;
 
-    // An operation may fail every time only because the model and the system disagree on another
-    // one. So this error comes before all others.
+    // If the user's model and the system disagree on one operation, another operation may fail
+    // every time as a result. So report the disagreement here, before the caller reports that an
+    // operation never took effect.
     if check.verdict == Conclusion::Invalid && plan.load.workload.has_own_operations() {
         refuse!(
             "the model and the system disagree without any fault, and with one client at a time, so \
@@ -46,6 +48,7 @@ pub fn accept_answers(check: Option<Check>, history: &Path) -> anyhow::Result<St
         return Ok(StepResult::without_note("not checked"));
     };
     if check.verdict != Conclusion::Invalid {
+        // A valid check has no `reason`, so its step gets no note.
         return Ok(undecided(check.about, check.reason.as_deref()));
     }
     // Queues, logs and replicas that converge may show an update late, and only a run waits for it.

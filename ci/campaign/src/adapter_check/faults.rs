@@ -25,8 +25,9 @@ const BLOCKED_AFTER: Duration = Duration::from_millis(800);
 /// The time in which a resumed node easily handles the requests in its sockets.
 const LATE_WRITE_WITHIN: Duration = Duration::from_secs(1);
 
-/// Pauses the node `last` of a service with this many `nodes`. While the leader is paused, all
-/// clients may wait. So a note is dropped if the pause of another node does not repeat it.
+/// Pauses the node `last` of a service with this many `nodes`. The result has a note if the driver
+/// gave up or other clients had to wait. While the leader is paused, all clients may wait. So the
+/// note is dropped if the pause of another node does not repeat it.
 pub async fn check_pauses(
     cluster: &LiveCluster,
     last: Node,
@@ -87,6 +88,8 @@ async fn check_pause(cluster: &LiveCluster, paused: Node) -> anyhow::Result<Step
 
     // Long waits give only a note, since they prove nothing: a driver may wait for a login, and a
     // node for its peer.
+    //
+    // A `fail` that took a noticeable time suggests that the driver gave up waiting.
     let has_given_up = has_failed && write_time > BLOCKED_AFTER / 4;
     // With a single node, all clients wait.
     let is_blocked = paused > 1 && probe_time > BLOCKED_AFTER;
@@ -115,6 +118,8 @@ async fn connect_client(run: &RunState, index: usize) -> Box<dyn Client> {
     let (_, mut client) = run.client(index);
     let probe = run.workload().probe();
     let completion = client.invoke(&probe).await;
+    // `run.entry` describes the workload. An answer is a success, or a refusal that the workload
+    // expects, such as that of a lock that is taken.
     if run.entry.is_answer(&completion) && client.answered_by() == client.node() {
         return client;
     }
@@ -145,6 +150,7 @@ pub async fn check_restart(cluster: &LiveCluster, node: Node) -> anyhow::Result<
     let (processes, run) = (cluster.processes(), &cluster.run);
     processes.kill(node).await.map_err(to_usage)?;
     let mut killed = format!("{} was killed", node_name(node));
+    // If only the user's test commands use the system, there is no client for a probe.
     if !run.entry.has_only_tests() {
         let completion = send_probe(run, node).await;
         killed += &format!(": a request there {}", describe(&completion));
@@ -323,6 +329,7 @@ fn some_write(run: &RunState) -> Invocation {
         if run.entry.has_own_operations() {
             return run.entry.is_write(asked);
         }
+        // A read is invoked without a value.
         asked.value != Value::Null
     });
     found.unwrap_or_else(|| workload.probe())

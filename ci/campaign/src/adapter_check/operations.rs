@@ -36,15 +36,15 @@ struct OperationTally {
 impl OperationTally {
     fn is_complete(&self, count: usize, run: &RunState) -> bool {
         // The user's clients need not generate every operation of their model, so the wait for them
-        // ends at `OPERATIONS_MAX`.
+        // ends at `OPERATIONS_MAX`. `entry.own` is set if the user's programs define the workload.
         let defined = run.entry.own.map_or(0, |own| own.operations().len());
         let is_enough =
             count >= OPERATIONS_MIN && self.succeeded.len() >= defined || count == OPERATIONS_MAX;
         is_enough && self.missing.is_empty()
     }
 
-    /// Returns an eventual read that has not succeeded yet. No client generates such reads, but the
-    /// driver must support them.
+    /// Returns an *eventual read* that has not succeeded yet: a read that may be stale, but must be
+    /// current in the end. No client generates such reads, but the driver must support them.
     fn untried_eventual_read(&self, count: usize, run: &RunState) -> Option<Invocation> {
         // Try it only at every second turn. If it keeps failing, the other operations must still
         // get theirs.
@@ -101,6 +101,7 @@ impl OperationTally {
 
 /// Performs one operation at a time, on each node in turn, until one of each kind took effect.
 pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<StepResult> {
+    // If the workload submits jobs to a job queue, check first that a job gets done.
     if let Some(mut jobs) = JobWatch::new(run, plan) {
         jobs.try_without_faults().await?;
     }
@@ -109,6 +110,7 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
         missing: plan.load.operations().map(str::to_owned).collect(),
         ..OperationTally::default()
     };
+    // Track whether the long texts that stand for large values come back intact.
     let mut texts = TextTally::new(plan.load.sizes, plan.seed);
     let places = 0..run.client_plans().len();
     let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
@@ -127,7 +129,8 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
         }
 
         let index = count % clients.len();
-        // A lock must be released by the client that acquired it.
+        // A lock must be released by the client that acquired it. The workload tracks locks by
+        // worker, so each client always acts as the same worker.
         let worker = index % usize::from(plan.load.concurrency);
         let untried = tally.untried_eventual_read(count, run);
         let invocation = untried.unwrap_or_else(|| run.workload().next(worker));
@@ -169,8 +172,8 @@ fn may_be_follower(run: &RunState, node: Node) -> bool {
     !has_served || meter.last_responses.followers().contains(&node)
 }
 
-/// Runs the user's checker, if there is one. The history has no final reads, so only a crash of the
-/// checker is a mistake.
+/// Runs the user's checker, if there is one. The history lacks the *final reads*, with which a run
+/// reads all data at its end. So only a crash of the checker is a mistake.
 pub fn try_own_check(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Option<StepResult>> {
     let Some(programs) = plan.load.workload.own else {
         return Ok(None);

@@ -51,6 +51,7 @@ pub async fn check_each(
     fault: FaultKind,
     report: &mut OnStep<'_>,
 ) -> anyhow::Result<()> {
+    // `alone` is the plan for a system that consists of only this service.
     for (service, alone) in plan.system.services_alone() {
         if alone.fault_budget().of(fault) == 0 {
             let about = format!("not tried: the contract of {} excludes it", service.name);
@@ -71,7 +72,8 @@ pub async fn check_each(
             _ => restart_backend(cluster, node).await?,
         };
 
-        // The notes are advice for the author of a driver, so a built-in client gets none.
+        // The notes are advice for the author of a driver, so a built-in client gets none. The
+        // manifest chooses such a client with `speaks`.
         let manifest = plan.system.info.manifest();
         if manifest.is_some_and(|it| it.says.client.speaks.is_some()) {
             result.note = None;
@@ -133,12 +135,14 @@ async fn describe_absence(cluster: &LiveCluster, node: Node, how: &str) -> Strin
 
 /// Checks that every node is ready, and that those with clients answer.
 async fn ask_all_nodes(cluster: &LiveCluster, deadline: Instant) -> Result<(), (Node, String)> {
-    // Nodes without clients come first, because the others need them.
+    // Nodes without clients come first, because the others need them. They have the highest
+    // numbers.
     for node in cluster.nodes().into_iter().rev() {
         cluster.answers(node).await.map_err(|why| (node, why))?;
     }
 
     // A refusal counts as an answer above, so some node must also perform an operation.
     let served = readiness::await_all_ready(cluster, deadline).await;
+    // The error needs a node, but this failure belongs to none. Name the first, which has clients.
     served.map_err(|why| (1, why))
 }

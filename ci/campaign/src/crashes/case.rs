@@ -97,9 +97,9 @@ pub struct CrashCase {
     pub violation: Violation,
     /// The number of crashes with the same kind of violation.
     pub count: u64,
-    /// True if the case counts against the system. False for a refusal to start on zeros, unless
-    /// the model is `posix`. Also false for a refusal after a start was crashed before any write
-    /// was acknowledged.
+    /// True if the case counts against the system. False if a node refuses to start on a file with
+    /// zeros in place of appended data, unless the disk model is `posix`. Also false for a refusal
+    /// after a start was crashed before any write was acknowledged.
     pub is_counted: bool,
     /// The reason why the case is not counted, once that reason is proved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -108,6 +108,7 @@ pub struct CrashCase {
     /// True if the crash came after an acknowledged write. A refusal to start then costs data.
     #[serde(default)]
     follows_a_write: bool,
+    /// The one or two crashes that led to the disk, and the history up to the first.
     #[serde(skip)]
     pub origin: Option<(Scenario, History)>,
 }
@@ -121,6 +122,8 @@ impl Violation {
 }
 
 impl UnsafeChanges {
+    /// Collects the changes that were unsynced at a crash. `asked` is the disk model that the user
+    /// chose, while `crash.model` is the strictest one that allows this disk.
     fn at(recording: &Recording, crash: &CrashState, asked: DiskModel) -> UnsafeChanges {
         let mut calls = Vec::new();
         let mut lost_metadata = Vec::new();
@@ -314,12 +317,14 @@ impl CrashCase {
         damaged.map(|file| without_digits(&file.name)).collect()
     }
 
-    /// Returns a key that sorts the most useful case first. It prefers cases that count, then those
-    /// without an excuse, with one crash, in the strictest model, and with few and early changes.
+    /// Returns the size of the case, as a key that sorts the most useful case first. It prefers
+    /// cases that count, then those without an excuse, with one crash, in the strictest model, and
+    /// with few and early changes.
     pub fn size(&self) -> impl Ord + use<> {
         let size = self.origin.as_ref().map(|(scenario, _)| {
             let crash = scenario.second.as_ref().map_or(&scenario.first, |it| &it.1);
             let kept = crash.unsynced.len() - crash.lost.len();
+            // A disk is easy to explain if it lost few changes, or kept few.
             (crash.lost.len().min(kept), crash.call, kept)
         });
         (
@@ -415,6 +420,8 @@ fn describe_crash(
     changes: &UnsafeChanges,
 ) -> String {
     let name_at = |place: usize| node_name(node_at(recording.calls[place].node));
+    // A crash point at the sync of another service is only a marker in the recording. Describe the
+    // moment by that sync.
     let next_call = recording.next_real_call(crash.call);
     let mut moment = describe_moment(recording, next_call, run.model);
 

@@ -1,7 +1,9 @@
-//! Decides whether a violation counts, by starting the nodes on its disk again.
+//! Decides whether a violation that `tribunal crashes` has found counts, by starting the nodes on
+//! its disk again.
 //!
-//! If a node misses a write twice on the same disk, the run is invalid. If it does so only once, the
-//! verdict is unknown: the search hurries, and its clusters may disturb each other.
+//! If a node misses a write twice on the same disk, the run is invalid. If it does so only once,
+//! the verdict is unknown. The search through the disks waits less long than the system's limits
+//! allow, and its clusters may disturb each other.
 
 use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel};
@@ -22,7 +24,10 @@ impl TrialCluster {
         run: &RecordedRun,
         report: &mut CrashReport,
     ) -> anyhow::Result<()> {
+        // A `Scenario` is the one or two crashes that led to the disk.
         let (scenario, _) = case.origin.as_ref().expect("the search found this case");
+        // A refusal to start that may have an excuse is not held against the system, so it needs no
+        // confirmation.
         if !case.is_counted {
             report.add(case);
             return Ok(());
@@ -39,7 +44,8 @@ impl TrialCluster {
         let mut shortage = None;
         for suspect in suspects {
             let mut disk = run.trial_disk(suspect);
-            // Forget the times so far, so that this start gets the system's full limits.
+            // Forget the times so far, so that this start gets the system's full limits. Also kill
+            // the nodes after their responses, and require them to answer once more.
             (self.slowest, disk.starts_twice) = (None, true);
             self.catch_up_time = Default::default();
             let Some(restart) = self.restart_on(&disk).await? else {
@@ -82,6 +88,7 @@ impl TrialCluster {
         } else {
             "the time was up"
         };
+        // In an early timeout, the search stopped waiting for the nodes before the system's limit.
         if !case.violation.is_early_timeout {
             report.note_once(format!("{cause}: a case was seen only once on its disk"));
             report.add(case);

@@ -1,4 +1,5 @@
-//! The reasons for which a refusal to serve may not count, and their proofs.
+//! The reasons for which `tribunal crashes` may excuse a node that refuses to serve after a crash,
+//! and their proofs.
 //!
 //! An excuse names some damage, and holds only if the nodes serve without it. Suppose that a disk has
 //! zeros in a file that nobody reads, and an empty file `id` that was never synced. The node refuses to
@@ -22,10 +23,11 @@ pub enum Excuse {
 }
 
 impl Excuse {
-    /// Returns the control: the scenario that differs from `scenario` only in lacking the excused
-    /// damage.
+    /// Returns the control: the crashes that differ from `scenario` only in lacking the excused
+    /// damage. A `Scenario` is a first crash, and perhaps a second during the recovery from it.
     pub fn control(self, run: &Recording, scenario: &Scenario) -> Scenario {
         match self {
+            // A crash before call 0 leaves the disk as it was before the first start.
             Excuse::NothingAcknowledged => Scenario::of(CrashState::with_nothing_lost(0)),
             Excuse::Zeros => without_zeros(run, scenario),
         }
@@ -62,6 +64,8 @@ fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
     let has_zeros =
         scenario.first.model == DiskModel::Zeros && files(&first) != files(&scenario.first);
     Scenario {
+        // If the first crash left no zeros, both versions of it leave the same files. Then take the
+        // one without zeros.
         first: if has_zeros {
             scenario.first.clone()
         } else {
@@ -80,6 +84,8 @@ impl CrashReport {
         has_served: bool,
         control: Option<CrashCase>,
     ) {
+        // The claimed excuse is the one that could apply. `refusal.excuse` is set once it is
+        // proved.
         let excuse = refusal.claimed_excuse();
         let is_proved = match (excuse, control) {
             // A disk without zeros is an ordinary disk, so its violation is reported in place of

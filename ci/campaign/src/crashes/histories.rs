@@ -1,4 +1,6 @@
-//! Cuts a history at a crash, and continues it with the responses after the restart.
+//! Cuts a history at a crash, and continues it with the responses after the restart. In
+//! `tribunal crashes`, each crash comes just before a recorded system call: *the call* of the
+//! crash.
 //!
 //! ```text
 //! recorded:  write 1 → ok,  write 2 … crash … → ok,  write 3 → ok
@@ -23,7 +25,10 @@ const FIRST_CUT_PROCESS: u64 = 1_000_000;
 /// Returns the history up to a crash before this call. Operations without a response by then stay
 /// open.
 pub fn history_until(whole: &History, call: &RecordedCall, started: Instant) -> History {
+    // If the time of the call is unknown, cut at the beginning of the history.
     let time = call.time.clone().unwrap_or(started..started);
+    // The crash lies somewhere in this range. Responses before its start have certainly arrived.
+    // Operations invoked up to its end may have reached the disk.
     let [answered, invoked] = [time.start, time.end].map(|it| (it - started).as_nanos() as u64);
     let cut = |event: &Event| match event.kind {
         _ if event.time < answered => Some(event.clone()),
@@ -96,14 +101,15 @@ pub fn history_across(before: &History, after: &[Event], workload: &WorkloadInfo
     }
 
     let mut all = History::new(before.header.clone(), events);
+    // The user's model may allow stale reads, which would hide a loss.
     if workload.has_own_operations() {
         mark_final_reads(&mut all, before.events.len(), workload);
     }
     all
 }
 
-/// Marks the last occurrence of each read from the position `restart` on as final, so that it must
-/// be current.
+/// Marks the last occurrence of each read from the position `restart` on as *final*. A final read
+/// must reflect all acknowledged writes, even if other reads may be stale.
 fn mark_final_reads(history: &mut History, restart: usize, workload: &WorkloadInfo) {
     let mut marked = BTreeSet::new();
     for place in (restart..history.events.len()).rev() {

@@ -1,7 +1,9 @@
-//! Restarts several clusters at once, because most of a restart is waiting.
+//! Restarts several clusters at once for `tribunal crashes`, because most of a restart is waiting.
+//! Each cluster takes [`Job`]s from the shared search through the disks that a crash can leave. The
+//! option `--jobs` counts the clusters.
 //!
-//! The cluster that was recorded works on the calling thread. Each other cluster has a thread with
-//! a [`PrivateMachine`], on which it finds the same paths and addresses.
+//! The cluster whose workload was recorded works on the calling thread. Each other cluster has a
+//! thread with a [`PrivateMachine`], on which it finds the same paths and addresses.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -25,7 +27,7 @@ use super::status::StatusLine;
 use super::trial::{Request, TrialCluster};
 use crate::block_on;
 
-/// The most jobs without `--jobs`. Each needs the memory of a whole cluster.
+/// The most clusters without `--jobs`. Each needs memory for all its nodes.
 const DEFAULT_MAX: usize = 8;
 
 /// The time after which the other clusters start, without `--jobs`. A search that ends sooner would
@@ -120,6 +122,7 @@ impl Jobs<'_, '_> {
                         self.search.lock().finish_restart(fingerprint, restart)?;
                     }
                 }
+                // Record the file operations of a recovery, so that it can be crashed in turn.
                 Job::Record(crash, image) => {
                     let recovery = cluster.record_recovery(&image).await?;
                     if !self.interrupt.is_set() {
@@ -130,6 +133,7 @@ impl Jobs<'_, '_> {
             }
 
             let mut search = self.search.lock();
+            // `is_set` is also true after the deadline of `--for`, which leaves the verdict alone.
             if self.interrupt.is_signalled() {
                 search.report.unknown = Some("interrupted".to_owned());
             }

@@ -1,4 +1,5 @@
-//! Checks the history before a crash together with the responses after the restart.
+//! Checks the history before a crash together with the responses after the restart, for
+//! `tribunal crashes`.
 
 use tribunal_checker::Verdict;
 use tribunal_checker::checkers::Checker;
@@ -31,6 +32,8 @@ fn checker(plan: &Plan) -> Option<Checker> {
 
     let judge = plan.load.workload.judge_of_run();
     let is_strict = plan.checks.judge == judge.at_level("strict-serializable");
+    // Both levels require a read to see all acknowledged writes. With one client, transactions
+    // never overlap, so even the strictest level asks no more than that.
     let judge = match (is_strict || plan.load.concurrency == 1, judge) {
         (true, Judge::History(Checker::Level(_))) => judge.at_level("strict-serializable"),
         (_, Judge::History(Checker::Level(_))) => judge.at_level("strong-snapshot-isolation"),
@@ -60,7 +63,8 @@ fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
 }
 
 impl RecordedRun {
-    /// Returns a case if the restart after this scenario has a violation.
+    /// Returns a *case*, a violation together with its cause, if the restart has one. `scenario`
+    /// holds the one or two crashes that led to the disk.
     pub fn judge(
         &self,
         scenario: &Scenario,
@@ -82,6 +86,7 @@ impl CrashReport {
         before: &History,
         restart: &Restart,
     ) -> anyhow::Result<Option<Violation>> {
+        // On some disks the nodes are killed again after their responses, and start a second time.
         // Check the starts in order, so that wrong responses of the first start are reported before
         // anything that the second did.
         let mut seen = Vec::new();
@@ -105,8 +110,9 @@ impl CrashReport {
             shortage,
         } = restart.failure.as_ref()?;
 
-        // A call that the harness refused may be the cause. But if the refusal is in the notes, the
-        // node has served in spite of it before.
+        // The harness refuses io_uring and asynchronous I/O, whose writes it cannot record. Such a
+        // refusal may be the cause. But if it is in the notes, the node has served in spite of it
+        // before.
         if let Some(refusal) = restart.refusal
             && !self.notes.iter().any(|note| note == refusal)
         {
@@ -114,6 +120,7 @@ impl CrashReport {
             return None;
         }
 
+        // The host was short of a resource, so the node may only have been slow.
         if let Some(shortage) = shortage {
             let doubt = format!("a restart missed its time limit, but {shortage}");
             self.note_once(doubt.clone());
@@ -192,6 +199,8 @@ impl CrashReport {
         let Some(checker) = checker(plan) else {
             return Ok(None);
         };
+        // The `None`s keep the history's own meaning of nil, and leave the algorithm to the
+        // checker.
         let judged = checker.judge(all, None, None, plan.checks.limits());
         plan.load.check_own_programs()?;
         let judged = judged.map_err(|error| history::misfit_error(&error, all))?;

@@ -32,9 +32,11 @@ pub const OPTIONS: &str = "options.toml";
 #[derive(Serialize, Deserialize)]
 pub struct KeptDisk {
     pub case: CrashCase,
+    /// The disk model that the user asked for.
     pub asked: DiskModel,
     /// The folder of the run.
     pub run: PathBuf,
+    /// The requests that are sent after each restart.
     pub requests: Vec<Request>,
     /// The owners of files in containers, by their paths in this folder. On disk, the user owns all
     /// files.
@@ -54,6 +56,7 @@ impl TrialCluster {
 
         let plans = self.prepare_for_scripts().await?;
         for (case, number) in report.cases.iter_mut().zip(1..) {
+            // Take the crashes that led to the disk, and the history up to the first of them.
             let (scenario, before) = case.origin.take().expect("the search found this case");
             let image = scenario.disk(&run.recording);
             case.kept = Some(self.keep(number, case, &image, &before, &plans)?);
@@ -65,6 +68,7 @@ impl TrialCluster {
     /// gone when a script runs, so those nodes get loopback addresses, also in their files.
     async fn prepare_for_scripts(&self) -> anyhow::Result<Vec<NodePlan>> {
         let run = &self.running.live.run;
+        // A system without services has no virtual network, so its addresses stay valid.
         if self.plan.system.info.stack().is_none() {
             return Ok(run.plans.to_vec());
         }

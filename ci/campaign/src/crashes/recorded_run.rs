@@ -1,4 +1,7 @@
-//! The run whose crashes are tried, and the disk that each of them leaves.
+//! The run whose crashes `tribunal crashes` tries, and the disk that each of them leaves.
+//!
+//! A *crash point* is the position of the recorded system call before which a crash comes. A
+//! [`Scenario`] here is one crash, and perhaps a second during the recovery from it.
 
 use std::time::{Duration, Instant};
 
@@ -13,6 +16,7 @@ use super::trial::{FIRST_START_WAIT_FACTOR, TrialDisk, WAIT_FACTOR};
 /// A run's history and its file operations, from which the disk of each crash is built.
 pub struct RecordedRun {
     pub plan: Plan,
+    /// The disk model, which says what a crash can leave of unsynced changes.
     pub model: DiskModel,
     pub recording: Recording,
     pub history: History,
@@ -20,7 +24,7 @@ pub struct RecordedRun {
     pub targets: Vec<DiskTarget>,
     /// The moment from which the history counts its times.
     pub started: Instant,
-    /// The crash point at the end of the workload.
+    /// The last crash point of the workload, as a position among the recorded calls.
     pub last_call: usize,
     /// The time until the nodes served for the first time.
     pub first_start: Duration,
@@ -52,9 +56,13 @@ impl RecordedRun {
         let lagging_model = own.and_then(|own| own.model_with_lagging_reads());
         TrialDisk {
             image: scenario.disk(&self.recording),
+            // If reads may lag, the restart waits until they catch up with this history.
             before: lagging_model.map(|_| self.history_before(scenario)),
             node: recording.calls[crash.call].node,
+            // A recovery that leaves half a call in place can hide later writes. Only a second
+            // start shows that.
             starts_twice: scenario.has_partial_call(&self.recording),
+            // The wait for the nodes is this multiple of the longest restart so far.
             wait_factor: if scenario.is_in_first_start(&self.recording) {
                 FIRST_START_WAIT_FACTOR
             } else {

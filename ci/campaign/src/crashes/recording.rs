@@ -1,4 +1,9 @@
-//! Performs the workload, and records the calls with which the nodes change their files.
+//! Performs the workload of `tribunal crashes`, and records the system calls with which the nodes
+//! change their files. The same [`TrialCluster`] is later restarted on the disks that crashes
+//! leave.
+//!
+//! A *crash point* is the position of a call before which a node may crash. A call's *steps* are
+//! the single changes that it makes. `self.model` is the disk model.
 
 use std::fs::File;
 use std::ops::Range;
@@ -41,8 +46,10 @@ impl TrialCluster {
     ) -> anyhow::Result<Option<RecordedRun>> {
         let wanted = options.writes;
         let first_start = began.elapsed();
+        // Mark the point in the recording from which the cluster serves.
         self.recorder.end_start();
         let Some(writes) = self.run_workload(wanted).await? else {
+            // The time is up. Tell the user how much work is left.
             report.set_untried(self.untried_in_recording(wanted, first_start, began.elapsed()));
             return Ok(None);
         };
@@ -105,6 +112,7 @@ impl TrialCluster {
                 Err(with_refusal(why, &self.recorder))
             }
             () = self.interrupt.wait() => {
+                // The deadline of `--for` also ends the wait.
                 if self.interrupt.is_signalled() {
                     refuse!("interrupted before the workload was recorded");
                 }
@@ -153,6 +161,7 @@ impl TrialCluster {
             return Ok(Some(why.to_owned()));
         }
 
+        // There has been no restart, so no responses follow the history.
         let violation = report.judge_answers(&self.plan, &run.history, &[])?;
         Ok(violation.map(|it| format!("the responses are wrong without any crash. {}", it.says)))
     }
@@ -245,6 +254,7 @@ async fn perform_writes(
     let mut line = ProgressLine::new();
     let mut done = part.start;
     let mut last_progress = Instant::now();
+    // Give up if no write takes effect for as long as the system may need to start.
     while !workers.is_empty() && last_progress.elapsed() < run.system.patience().start {
         line.show(|| format!("recording: {done} of {wanted} writes"));
         if let Ok(Some(joined)) = timeout(Duration::from_millis(100), workers.join_next()).await {

@@ -1,5 +1,9 @@
-//! Chooses which recoveries to crash a second time, and hands out their disks in turns. A
-//! *recovery* is the start of the nodes on the disk of a first crash.
+//! Chooses which recoveries `tribunal crashes` crashes a second time, and hands out their disks in
+//! turns.
+//!
+//! A *disk* is the set of files that a crash leaves. A *recovery* is the start of the nodes on the
+//! disk of a first crash. A *crash point* is a position between system calls at which a node may
+//! crash.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
@@ -8,21 +12,24 @@ use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording}
 
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
 
-/// The number of disks of one start beyond the first of each crash point. They suffice to single
-/// out each of seven unsynced changes in every way, and leave time for other recoveries.
+/// The number of disks of one start beyond the first of each crash point. A crash point with seven
+/// unsynced changes can then lose or keep each change by itself, in every way that is tried. Time
+/// is still left for other recoveries.
 const MORE_DISKS: usize = 50;
 
 /// The most disks of one start, since they all wait in memory. `initdb` has a thousand crash points
 /// by itself.
 const DISKS_MAX: usize = 256;
 
-/// The number of parts of the workload in which each kind of crash gets a recovery. Many stores use
-/// two headers in turn, and four tries rarely miss one of them.
+/// The number of parts into which the workload is divided. Each kind of crash gets a recovery in
+/// each part. Many stores keep two copies of a file's header and write them in turn, and four tries
+/// rarely miss one of the copies.
 const WORKLOAD_PARTS: usize = 4;
 
 pub enum RecoveryJob {
     /// Record the recovery from this crash.
     Record(CrashState),
+    /// Restart on the disk that these crashes leave.
     Try(Scenario),
 }
 
@@ -36,8 +43,9 @@ enum Turn {
 #[derive(PartialEq, Eq, Hash)]
 struct CrashKind {
     next_call: String,
-    /// The kinds of unsynced calls, each with its fate.
+    /// The kinds of unsynced calls, each with its fate: kept, lost, or partly kept.
     unsynced: BTreeSet<(String, Fate)>,
+    /// True if only the second half of a write is on the disk.
     has_torn_start: bool,
     /// The part of the workload that the crash is in. The same calls meet other data in each part.
     part: usize,
@@ -46,7 +54,7 @@ struct CrashKind {
 pub struct Recoveries {
     model: DiskModel,
     seed: u64,
-    /// The nodes that may lose power.
+    /// The positions of the nodes that may lose power, grouped by service.
     groups: Vec<Vec<usize>>,
     kinds: HashSet<CrashKind>,
     turns: VecDeque<Turn>,
@@ -82,6 +90,7 @@ impl Recoveries {
         }
     }
 
+    /// Queues crashes of the very first start, which creates the nodes' files.
     pub fn add_first_start(&mut self, run: &Recording) {
         let plan = CrashPlan::of_start(run, self.model, self.seed).for_groups(&self.groups);
         let disks = first_disks(plan).map(Scenario::of);
@@ -103,6 +112,8 @@ impl Recoveries {
             first: first.clone(),
             second: Some((Arc::clone(&recovery), second)),
         });
+        // The recording took this recovery's turn without trying a disk, so its first disk comes
+        // next.
         self.turns.push_front(Turn::Disks(disks.collect()));
     }
 

@@ -1,4 +1,4 @@
-//! Restarts the nodes on a disk that a search has kept.
+//! Restarts the nodes on a disk that `tribunal crashes` has kept, for `tribunal replay`.
 
 use std::fmt::Display;
 use std::fs;
@@ -36,6 +36,7 @@ impl KeptFolder {
         let before = History::open(&folder.join(WORKLOAD)).map_err(|why| unreadable(&why))?;
         let image = DiskImage::read(&trial::data_folders(folder, plan.system.nodes));
         let mut image = image.map_err(|why| unreadable(&format!("cannot read its disk: {why}")))?;
+        // Restore the owners of files in containers. They are stored by relative paths.
         image.set_owners(
             &trial::data_folders(Path::new(""), plan.system.nodes),
             &kept.owners,
@@ -65,6 +66,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
         folder: prepare_folder(kept_in, &kept, &plan, out)?,
         plan,
         whole_cluster: None,
+        // Use the disk model that the user chose for the original run.
         model: kept.asked,
         rights,
         time_budget: None,
@@ -80,6 +82,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
     setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
         let refusal = cluster.recorder.refusal();
         report.notes.extend(refusal.map(str::to_owned));
+        // A replay builds no new disks, so it needs no recording.
         cluster.recorder.finish();
         cluster.requests = kept.requests;
 

@@ -1,5 +1,10 @@
 //! The report of `tribunal crashes`: the violations, grouped by their likely cause, with the
 //! smallest case of each group.
+//!
+//! A *case* is a violation with the crash that caused it. A smaller case is easier to understand:
+//! see [`CrashCase::size`]. A *crash point* is a position between system calls at which a node may
+//! crash. A *refusal* is a case in which the nodes did not serve. A refusal that may have an excuse
+//! is not counted.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -52,16 +57,17 @@ pub struct CrashReport {
     pub first_start_crashes: u64,
     /// The number of clusters that restarted at the same time.
     pub jobs: u64,
-    /// True if a note already says that a further cluster failed.
+    /// True if a note already says that one of the additional clusters of `--jobs` failed.
     #[serde(skip)]
     pub has_dropout: bool,
-    /// True if the search tried every disk that one crash can leave in the model.
+    /// True if every disk was tried that one crash can leave in the disk model.
     pub is_exhaustive: bool,
     /// The work left undone, if the time was up before the search ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     untried: Option<Untried>,
     pub cases: Vec<CrashCase>,
     pub notes: Vec<String>,
+    /// The fault that the system's contract excludes, if that excuses the violations.
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond_contract: Option<String>,
     /// True if the contract excludes only the loss of power, and not the kill that comes with it.
@@ -107,7 +113,8 @@ impl CrashReport {
             seed: plan.seed,
             jobs: 1,
             run: folder.shown().to_owned(),
-            // `Zeros` is reported as `ext4`.
+            // The names are in the order of the variants of `DiskModel`. `Zeros` is ext4 with zeros
+            // in place of appended data, and is reported as `ext4`.
             disk: ["kill", "ext4", "ext4", "posix"][model as usize],
             ..CrashReport::default()
         };
@@ -122,6 +129,7 @@ impl CrashReport {
             return;
         }
 
+        // `alone` is the plan for a system that consists of only this service.
         for (service, alone) in system.services_alone() {
             // Every crash kills all services, and takes the power from only one.
             if let Some(fault) = find_excluded_fault(&alone, DiskModel::Kill) {
@@ -174,6 +182,7 @@ impl CrashReport {
         }
         self.cases.push(case);
         self.cases.sort_by_key(CrashCase::size);
+        // The groups that are dropped no longer count among the violations.
         self.cases.truncate(CASES_MAX);
     }
 
@@ -223,7 +232,8 @@ impl CrashReport {
         self.show_verdict(&mut text, verdict, reason.as_deref())?;
 
         let output = CliOutput::new("crashes", verdict, reason, began.elapsed(), self);
-        // A replay records no writes, and must not overwrite the report of its run.
+        // A replay records no writes, and must not overwrite the report of its run. A run whose
+        // time was up before its writes has `untried` set instead.
         if output.own.writes > 0 || output.own.untried.is_some() {
             let json = serde_json::to_string_pretty(&output)?;
             write(&output.own.run.join(CRASHES), &json)?;

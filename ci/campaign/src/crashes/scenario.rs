@@ -1,4 +1,8 @@
-//! The crashes that lead to one disk.
+//! The crashes that lead to one disk in `tribunal crashes`. A *scenario* here is not a script of
+//! faults.
+//!
+//! Each recorded system call consists of *steps*, its single changes to files. A crash state lists
+//! the unsynced steps that are `lost`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -40,6 +44,7 @@ impl Scenario {
         self.first.model.max(self.last(run).1.model)
     }
 
+    /// Returns whether the first crash came before the cluster had ever served.
     pub fn is_in_first_start(&self, run: &Recording) -> bool {
         self.first.call < run.start_calls.unwrap_or(0)
     }
@@ -84,7 +89,8 @@ pub fn fate_of(call: &RecordedCall, crash: &CrashState) -> Fate {
     }
 }
 
-/// Removes all digits, and with them offsets, sizes and the numbers in the names of files.
+/// Removes all digits, and with them offsets, sizes and the numbers in the names of files. Similar
+/// calls then compare equal.
 pub fn without_digits(text: &str) -> String {
     text.replace(|letter: char| letter.is_ascii_digit(), "")
 }

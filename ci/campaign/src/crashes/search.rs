@@ -1,10 +1,11 @@
 //! Decides which disk `tribunal crashes` tries next, and checks the restarts. All clusters share
 //! one [`Search`].
 //!
-//! Each crash point gets one disk first. After that, further disks of the workload take turns with
-//! crashes of recoveries. Crashes that leave the same disk share one restart, but each is judged
-//! against its own history: a disk without `x = 1` is right before that write was acknowledged, and
-//! wrong after it.
+//! A *crash point* is a position between system calls at which a node may crash. Each crash point
+//! gets one disk first. After that, further disks of the workload take turns with crashes of
+//! recoveries. Crashes that leave the same disk share one restart, but each is judged against its
+//! own history: a disk without `x = 1` is right before that write was acknowledged, and wrong after
+//! it.
 //!
 //! A node that refuses to serve may have an [excuse](super::excuses). Its *control*, the same disk
 //! without the excused damage, comes before all other disks, even if the search has had its time.
@@ -91,8 +92,8 @@ pub struct Search<'a> {
     hasher: RandomState,
     /// The refusals whose controls have not been handed out.
     refusals: VecDeque<CrashCase>,
-    /// True if a node has refused a disk with zeros. It will do so again, and each refusal needs
-    /// another control.
+    /// True if a node has refused a disk with zeros in place of appended data. It will do so again,
+    /// and each refusal needs another control.
     has_refused_zeros: bool,
     /// The crash points for which a disk has been handed out, and those with a result.
     begun: BTreeSet<usize>,
@@ -259,7 +260,8 @@ impl<'a> Search<'a> {
     /// tried.
     fn job_for(&mut self, trial: Trial, disk: TrialDisk) -> anyhow::Result<Option<Job>> {
         let files = disk.image.fingerprints(&self.run.recording.folders);
-        // A restart that waits for stale reads can be shared only by crashes after the same writes.
+        // If reads may lag, a restart waits until they show the acknowledged writes. It can then be
+        // shared only by crashes after the same writes.
         let workload = self.run.plan.load.workload;
         let writes = disk
             .before
@@ -379,8 +381,8 @@ impl<'a> Search<'a> {
         // a crash leaves, but only its syncs are crash points.
         self.report.is_exhaustive &= self.report.services.is_empty();
 
-        // A search of one round has an `enough` of zero. It ends by request, and not for lack of
-        // time.
+        // If the user asked for only one disk per crash point, `enough` is zero. Such a search ends
+        // by request, and not for lack of time.
         let has_run_out =
             self.is_near_deadline() || !self.times.enough.is_zero() && self.is_time_up();
         if has_run_out && !(self.has_run_dry && tried == points) {

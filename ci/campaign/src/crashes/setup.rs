@@ -1,4 +1,5 @@
-//! Plans a campaign without faults, and starts the first cluster for a search or a replay.
+//! Plans a campaign without faults, and starts the first cluster for `tribunal crashes` or for the
+//! replay of a kept disk. The *search* here tries the disks that crashes can leave.
 
 use std::time::{Duration, Instant};
 
@@ -34,8 +35,8 @@ pub struct CrashSetup {
     pub whole_cluster: Option<Plan>,
     pub folder: RunFolder,
     pub model: DiskModel,
-    /// The result of asking for the right to create private machines. The process must ask before
-    /// it has threads.
+    /// The result of asking for the right to create *private machines*, which give a thread its own
+    /// mounts and boot id. The process must ask before it has threads.
     pub rights: std::io::Result<()>,
     /// Set if the command has `--for`.
     pub time_budget: Option<TimeBudget>,
@@ -55,6 +56,7 @@ impl TimeBudget {
     /// Estimates the remaining work if the time is up before the nodes serve for the first time.
     fn untried_in_first_start(self) -> Untried {
         let spent = self.began.elapsed();
+        // All time so far went into the first start. The time of the writes is not known yet.
         Untried::before_search(spent, spent, Duration::ZERO, self.writes)
     }
 }
@@ -81,6 +83,7 @@ impl CrashSetup {
 
         let runtime = new_runtime(THREADS)?;
         let _context = runtime.enter();
+        // A second signal prints no message.
         let mut interrupt = Interrupt::listen(on_interrupt, "")?;
         if let Some(budget) = self.time_budget {
             interrupt = interrupt.with_time_limit(budget.began, budget.limit);
@@ -151,7 +154,8 @@ fn print_first_line(plan: &Plan, folder: &RunFolder, progress: &RunProgress) {
     progress.print_line(&line);
 }
 
-/// Moves this thread to a private machine. If that fails, a note says what the search loses.
+/// Moves this thread to a private machine. If that fails, a note says what the search loses. A real
+/// power failure changes the boot id, and some stores check their files only then.
 fn enter_machine(
     rights: std::io::Result<()>,
     folder: &RunFolder,
@@ -194,6 +198,7 @@ pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
     if plan.system.info.stack().is_none() && !plan.system.info.has_localhost_ports() {
         return Ok(plan);
     }
+    // `false`: the cluster is not left running afterwards.
     net_choice::enter_namespace(plan, false)
 }
 
@@ -218,6 +223,7 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
         _ => with_nodes(None)?,
     };
 
+    // From here on, all messages of this process use the system's names for its nodes.
     plan.system.declare_names();
     fd_limit::raise(&plan.system, &plan.load)?;
     check_support(&plan)?;

@@ -1,4 +1,4 @@
-//! A progress line that keeps moving while the nodes keep the search waiting.
+//! The progress line of `tribunal crashes`. It keeps moving while the command waits for nodes.
 
 use std::io::{self, IsTerminal};
 use std::sync::mpsc::{self, RecvTimeoutError, Sender};

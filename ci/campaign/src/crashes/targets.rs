@@ -22,6 +22,7 @@ impl DiskTarget {
 
     fn has_changed_files(&self, recording: &Recording) -> bool {
         let mut calls = recording.calls.iter();
+        // A call's `steps` are its single changes to files.
         calls.any(|call| self.nodes.contains(&call.node) && !call.is_sync && !call.steps.is_empty())
     }
 
@@ -41,6 +42,7 @@ pub fn check_names(system: &SystemPlan, names: &[String]) -> anyhow::Result<()> 
                 system.name()
             );
         };
+        // Lasting services and nodes run all the time, unlike those that run once.
         if let Err(why) = stack.lasting_nodes(name) {
             refuse!("--targets {name}: {why}");
         }
@@ -48,8 +50,8 @@ pub fn check_names(system: &SystemPlan, names: &[String]) -> anyhow::Result<()> 
     Ok(())
 }
 
-/// Adds crash points, so that each service also loses power at the syncs of the others. With a
-/// kill, every call is a crash point already.
+/// Adds *crash points*, the positions between calls at which a node may crash, so that each service
+/// also loses power at the syncs of the others. With a kill, every call is a crash point already.
 pub fn add_crash_points(system: &SystemPlan, model: DiskModel, recording: &mut Recording) {
     if model != DiskModel::Kill {
         let stack = system.services();

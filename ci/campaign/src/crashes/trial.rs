@@ -1,5 +1,5 @@
 //! Restarts a cluster on a disk that a crash could have left, sends a write, and reads every key.
-//! The search of `tribunal crashes` does this for each disk.
+//! `tribunal crashes` does this for one disk after another, which is called its *search* here.
 
 mod catch_up;
 
@@ -50,7 +50,8 @@ pub const WAIT_MIN: Duration = Duration::from_secs(3);
 /// that does not repeat makes the verdict unknown.
 pub const WAIT_FACTOR: u32 = 10;
 
-/// The wait factor after a crash of the first start, where a timeout does not count.
+/// The wait factor after a crash of the first start. Nothing was acknowledged yet, so a timeout
+/// there may be excused, and a shorter wait is enough.
 pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 
 /// A wait factor that gives a start all of the system's own limit.
@@ -70,7 +71,8 @@ pub struct RestartFailure {
     pub failure: Failure,
     /// True if the search stopped waiting before the system's own limit.
     pub is_early_timeout: bool,
-    /// Set if the system's limit passed while the host withheld time.
+    /// Set if the system's limit passed while the host was overloaded, so that the nodes may only
+    /// have been slow.
     pub shortage: Option<Shortage>,
 }
 
@@ -120,7 +122,8 @@ pub struct TrialCluster {
     pub model: DiskModel,
     pub running: RunningCluster,
     pub recorder: Arc<CallRecorder>,
-    /// The private machine of the nodes. Without one, they see the real boot id.
+    /// The private machine of the nodes, which gives them their own mounts and boot id. Without
+    /// one, they see the real boot id.
     pub machine: Option<PrivateMachine>,
     pub interrupt: Interrupt,
     /// The operations after each restart: a write for each of the two starts, then the reads.
@@ -137,7 +140,8 @@ pub struct TrialCluster {
 /// A disk to restart on.
 pub struct TrialDisk {
     pub image: DiskImage,
-    /// The history up to the crash, if it decides how long reads are repeated.
+    /// The history up to the crash, if the workload's reads may lag. The reads are then repeated
+    /// until they have caught up with it.
     pub before: Option<History>,
     /// The position of the node that crashed.
     pub node: usize,
@@ -203,7 +207,8 @@ impl TrialCluster {
         };
         let running = start.run(system, &mut interrupt).await?;
 
-        // No history file is wanted. The recorder keeps writing, to a file without a name.
+        // No history file is wanted. The recorder of the history keeps writing, to a file without a
+        // name.
         fs::remove_file(folder.history())?;
 
         let recorder = running.live.recorder();
@@ -276,8 +281,8 @@ impl TrialCluster {
         let drains = workload.drains();
         let is_write = |it: &Invocation| run.entry.is_write(it) && !(drains && reads.contains(it));
 
-        // The writes come first: a node that accepts a write has finished its recovery, and has a
-        // recent snapshot.
+        // The writes come first. A node that accepts a write has finished its recovery, so the
+        // reads after it do not see an older state that it passed through.
         let writes = [(); WRITES].map(|()| {
             let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
             let write = fresh.or_else(|| (0..1000).map(|_| workload.next(0)).find(is_write));
@@ -350,11 +355,13 @@ impl TrialCluster {
         let Invocation { f, key, value } = self.running.live.run.workload().probe();
         // A recorded start is slower than the others, and must not set their limit.
         let slowest = self.slowest.take();
+        // No particular node has crashed, so send the probe to the first, at position 0.
         let served = self
             .start_again(0, vec![(f, key, value)], WAIT_FACTOR)
             .await?;
         self.slowest = slowest;
 
+        // The inner result of `end_phase` is an error if a file differs from the recording.
         let is_complete =
             matches!(served, Some(Ok(_))) && matches!(self.recorder.end_phase(), Ok(Ok(_)));
         let recording = self.recorder.finish();

@@ -1,4 +1,7 @@
 //! The work that `--for` left undone in `tribunal crashes`, and the time that it would need.
+//!
+//! A *crash point* is a position between system calls at which a node may crash. It has *had a
+//! disk* once the nodes were restarted on one set of files that this crash can leave.
 
 use std::fmt;
 use std::time::Duration;
@@ -34,7 +37,7 @@ impl Untried {
         recording_left: Duration,
         writes: u32,
     ) -> Untried {
-        // The shutdown and the restart with nothing lost come on top.
+        // Allow four more starts, for the shutdown and for the restart with nothing lost.
         let restarts = start.max(RESTART_MIN).saturating_mul(writes + 4);
         Untried {
             crash_points: None,

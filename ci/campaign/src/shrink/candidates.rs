@@ -1,8 +1,12 @@
 //! The candidate plans of `shrink`: those with which its search begins, and the ways to make a plan
 //! smaller.
 //!
-//! Each plan has a list of scripts, which it repeats until it fails or its time is up. A *suspect*
-//! is a script that may have caused the original failure.
+//! A *script* holds the steps of one scenario. Each plan has a list of scripts, which it repeats
+//! until it fails or its time is up. A *suspect* is a script that may have caused the original
+//! failure.
+//!
+//! An *opaque* step runs a command of the user's, whose effect no heal undoes. A script with such
+//! steps *leaves changes*, unless it is *fresh*: each of its rounds then has new nodes.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -37,10 +41,12 @@ const FEW_NODES: Node = 3;
 /// The changes that remove parts of a plan which a failure may not need.
 pub const SIMPLIFICATIONS: [fn(&mut Plan); 5] = [
     remove_commands,
+    // No burst of contention before the load, no large values, and no maintenance commands.
     |plan| plan.load.pressure = Time::default(),
     |plan| plan.load.sizes = Sizes::Small,
     |plan| plan.load.maintenance = false,
-    // A run that may cut the power intercepts all writes, which changes its timing.
+    // Keep only the kinds of fault that the scripts use. A run that may cut the power intercepts
+    // all writes, which changes its timing.
     |plan| plan.faults.kinds = List(Playlist::new(scripts_of(plan).to_vec()).kinds()),
 ];
 
@@ -54,6 +60,8 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
         rounds = FURTHER_ROUNDS;
     }
 
+    // Try the suspects together. A single one has had its try above, and scripts that leave changes
+    // must stay as they were played.
     if failed.suspects.len() != 1 && !failed.all.iter().any(Script::leaves_changes) {
         failed.suspects.sort_by_key(|it| it.began_ms);
         let pass: Duration = failed.suspects.iter().map(|it| it.round_time).sum();
@@ -65,6 +73,8 @@ pub fn first_tries(plan: &Plan, mut failed: FailedScripts, load: Duration) -> Ve
     let mut plans = Vec::new();
     for (scripts, time) in tries {
         let mut next = with_scripts(plan, scripts);
+        // `can_grow` means that the plan lasts until its rounds are done. Otherwise it needs a
+        // time.
         if !next.time.can_grow {
             next.time.length = Time(time.max(FIRST_TRY_MIN));
         }
@@ -79,7 +89,8 @@ fn remove_commands(plan: &mut Plan) {
     for (index, script) in scripts_of(plan).iter().enumerate() {
         for (position, step) in script.steps.iter().enumerate() {
             match step {
-                // A start may need a command, as a new member does.
+                // A start may need a command, as a new member does. `script.down` lists the nodes
+                // that wait for such a start.
                 Step::Start(_) if step.is_opaque() || !script.down.is_empty() => return,
                 _ if step.is_opaque() => places.push((index, position)),
                 _ => {}
@@ -88,6 +99,8 @@ fn remove_commands(plan: &mut Plan) {
     }
 
     if !places.is_empty() {
+        // Without its commands, the script is repeated for the plan's time. Make that long enough
+        // for a first try.
         plan.time.length.0 = plan.time.length.0.max(FIRST_TRY_MIN);
         *plan = without_steps(plan, &places);
     }
@@ -119,6 +132,7 @@ pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
     }
     if let [only] = &mut scripts[..] {
         only.rounds = 1;
+        // A script that has only one try cannot make up for a missed wait with another round.
         only.is_optional = !only.can_be_repeated();
     }
     plan.with_playlist(Playlist::new(scripts), Some(plan.time.length))
@@ -140,9 +154,9 @@ pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
 
 /// Returns the steps that may be dropped, each as the index of its script and its position.
 ///
-/// A heal is dropped only together with its fault. So no wait ever has more nodes away than it had,
-/// and a fixed system can still meet it. A failover is always awaited, or the test would depend on
-/// the speed of its host.
+/// A heal is dropped only together with its fault. So no `await` ever has more nodes away than it
+/// had, and it can still succeed once the bug is fixed. A failover is always awaited, or the test
+/// would depend on the speed of its host.
 ///
 /// An `expect` keeps all steps before it. Without a step that it needs, it would fail on a fixed
 /// system too, and no run on the broken system can show that.
@@ -150,11 +164,13 @@ pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
     let mut places = Vec::new();
     for (index, script) in scripts_of(plan).iter().enumerate() {
         for (position, step) in script.steps.iter().enumerate() {
-            // The steps that change a cluster for good only make sense together.
+            // The steps that change a cluster for good only make sense together. So keep everything
+            // before an `expect`, and before a command in a fresh script.
             if step.is_expectation() || script.is_fresh && step.is_opaque() {
                 places.clear();
             }
-            // A command may undo another, which only shows on a system that gets that far.
+            // Never drop a single command, since it may undo another. A run that fails early would
+            // not show that it is needed.
             let is_bound = step.is_opaque() && !step.is_expectation();
             if !matches!(step, Step::Name(_) | Step::Heal(_) | Step::Start(_))
                 && !awaits_failover(step)
@@ -210,6 +226,8 @@ pub fn remove_idle_steps(script: &mut Script, nodes: Node) {
 /// Returns the position of a step that has lost its purpose because another step was dropped.
 fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
     let steps = &script.steps;
+    // `Outline::of` checks the steps, and names the first that has become invalid, such as a heal
+    // without its fault.
     if let Err(wrong) = Outline::of(script, nodes) {
         return Some(wrong.position).filter(|it| *it < steps.len());
     }
@@ -266,6 +284,7 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
             rename_target(steps, &node_name(gone), &node_name(heir));
         }
         for step in steps.iter_mut() {
+            // Three nodes can spare only one, so a step that chooses several nodes now chooses one.
             if let Step::Name(naming) = step
                 && let NodeChoice::Any(count) = &mut naming.choice
             {

@@ -1,5 +1,6 @@
-//! Finds a short plan that fails soon. It runs plans through [`PlanRunner`], so that tests can replace
-//! the cluster.
+//! Finds a short plan that fails soon, for `tribunal shrink`. A *plan* is a campaign with all its
+//! options resolved, and a *script* holds the steps of one of its scenarios. Plans are run through
+//! [`PlanRunner`], so that tests can replace the cluster.
 //!
 //! Scripts and then faults are dropped in ever smaller groups, as in delta debugging (Zeller and
 //! Hildebrandt, "Simplifying and isolating failure-inducing input", 2002). Real processes do not fail
@@ -20,8 +21,8 @@ use super::candidates::{
 };
 use super::tally::RunTally;
 
-/// The number of runs in which a plan must fail to be kept. A plan that is four times slower gets
-/// through them in fewer than one of ten cases.
+/// The number of runs in which a plan must fail to be kept. If a plan takes four times as long to
+/// fail as the best one, it passes this test in fewer than one of ten cases.
 const RUNS_TO_KEEP: u32 = 3;
 
 /// The factor and the margin by which a smaller plan may fail more slowly, on average. Times to a
@@ -32,7 +33,7 @@ const MARGIN: Duration = Duration::from_millis(500);
 /// The time of a load before its first round.
 const WARM_UP: Duration = Duration::from_secs(1);
 
-/// The time to a failure beyond which the other suspects are worth a try.
+/// The time to a failure beyond which it is worth trying the other scripts that may have caused it.
 const SLOW_FAILURE: Duration = Duration::from_secs(8);
 
 pub trait PlanRunner {
@@ -49,7 +50,7 @@ pub trait PlanRunner {
 pub enum PlanOutcome {
     /// The tally of this one run. Only a failure of the original checker counts.
     Ran(RunTally),
-    /// The plan was refused, or has ended as unknown.
+    /// The plan was invalid for this system, or its run has ended as unknown.
     NoTest,
     TimeUp,
 }
@@ -69,6 +70,7 @@ struct TimeUp;
 
 struct Shrinker<'a, T> {
     runner: &'a mut T,
+    /// The most runs of each plan.
     tries: u32,
     /// Failing plans, each smaller than the one before.
     kept: Vec<(Plan, RunTally)>,
@@ -131,6 +133,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         self.drop_rounds()?;
 
         self.runner.begin_step("fewer scenarios");
+        // If the best plan is slow, try each other suspected script by itself. Switch only to one
+        // that fails at least twice as soon.
         for plan in other_suspects.iter().filter(|it| scripts_of(it).len() == 1) {
             if self.time_to_fail() >= SLOW_FAILURE {
                 self.try_within(plan.clone(), self.time_to_fail() / 2)?;
@@ -145,6 +149,7 @@ impl<T: PlanRunner> Shrinker<'_, T> {
 
         // Simplify the load before dropping faults, since that speeds up all later runs.
         self.runner.begin_step("a plainer load");
+        // An `expect` step may depend on any part of the load.
         if !has_expectation(self.best()) {
             self.simplify_load()?;
         }
@@ -205,6 +210,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             }
             is_kept &= tally.fails == tally.runs && tally.time <= runs * mean;
         }
+        // Reject a plan whose `await` steps often run out of time, or that never showed the
+        // original kind of violation.
         is_kept &= tally.meets_its_waits() && tally.other_kinds < tally.fails;
 
         self.runner.on_decision(&plan, tally, is_kept);
@@ -223,6 +230,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
             let (mut plan, tally) = self.kept[self.kept.len() - 1].clone();
             let ends_early = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
             plan.time.length.0 /= 2;
+            // Halving cannot help if the failure ends the load early, if the plan has no fixed
+            // time, or if each run has only one round left.
             if ends_early
                 || plan.time.can_grow
                 || tally.rounds <= tally.runs
@@ -289,6 +298,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                     PlanOutcome::NoTest => is_test = false,
                     PlanOutcome::TimeUp => break,
                 }
+                // The first plan has none to fall back on, so it need not fail in every run. It
+                // gets as many rounds as its rate requires.
                 is_test &= tally.fails == tally.runs || number == 0;
             }
             if !is_test && number > 0 {

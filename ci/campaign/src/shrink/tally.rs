@@ -1,5 +1,9 @@
 //! Counts the runs of one plan during `shrink`, and computes how many rounds make the plan a
 //! reliable test.
+//!
+//! A *plan* is a campaign with all its options resolved. The *test* is the plan that `shrink`
+//! saves, which should fail until the bug is fixed. A round *meets its waits* if no `await` step
+//! runs out of time.
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -23,8 +27,8 @@ const FAILS_FOR_PROMISE: u32 = 3;
 const ROUNDS_MIN: u32 = 10;
 const TEST_TIME_MIN: Duration = Duration::from_secs(10);
 
-/// The factor on the burst of contention, for a bug that showed before the first round. More rounds
-/// would add no contention.
+/// The factor on the burst of contention with which a load begins, for a bug that showed before the
+/// first round. More rounds would add no contention.
 const PRESSURE_FACTOR: u32 = 5;
 
 /// The shortest time assumed for a round. Even a round of no length has its calm period.
@@ -81,8 +85,8 @@ impl RunTally {
         ROUND_TIME_MIN.max(self.time / self.rounds.max(1))
     }
 
-    /// Returns the number of seeds that a test needs if its scripts cannot be repeated within a
-    /// run. Otherwise `None`.
+    /// Returns the number of runs, each with its own seed, that a test needs if its scripts cannot
+    /// be repeated within a run. Otherwise `None`.
     pub fn runs_needed(self, plan: &Plan) -> Option<u32> {
         let has_one_try = scripts_of(plan).iter().any(|it| !it.can_be_repeated());
         has_one_try.then(|| tries_needed(self.fails, self.runs))
@@ -99,12 +103,14 @@ impl RunTally {
     /// Returns the plan with enough rounds for a reliable test, in place of its time.
     pub fn make_test(self, plan: &Plan) -> Plan {
         let mut playlist = Playlist::new(scripts_of(plan).to_vec());
+        // Save the measured rate. It also tells `replay` that these rounds are enough.
         playlist.failed = Some(self.rate());
         let rounds = match self.runs_needed(plan) {
             Some(_) => self.rate().rounds.div_ceil(self.runs),
             None => self.rounds_needed(),
         };
         match &mut playlist.scripts[..] {
+            // A command with lasting effects may not work a second time.
             all if all.iter().any(Script::leaves_changes) => {}
             [only] => only.rounds = rounds,
             all => {

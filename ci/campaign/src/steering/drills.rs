@@ -1,9 +1,10 @@
 //! Drills: runs of a soak that kill a node many times at the same few *moments* (kinds of file
 //! operation). A crash at these moments does harm only now and then.
 //!
-//! The moments come too often to rank as rare, and are too short for a random fault to hit. So each
-//! drill has a turn of its own. Every soak has its drills again, since their kills may meet other
-//! timing. A *lead* is the node, load and outage under which moments were seen.
+//! A soak aims its other faults at rare moments. These moments come too often for that, and are too
+//! short for a random fault to hit. So each drill has its own place in the soak's order of runs.
+//! Every soak has its drills again, since their kills may meet other timing. A *lead* is the node,
+//! load and outage under which moments were seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -35,11 +36,12 @@ const BACKLOG_SECONDS: u16 = 5;
 /// the catch-up, and a flush may take two syncs: data, then header.
 const CATCH_UP_ORDINALS: RangeInclusive<u64> = 2..=3;
 
-/// The number of kills in a drill. One in four kills at the right call showed etcd-io/etcd#13766.
+/// The number of kills in a drill. One in four kills at the right call showed etcd-io/etcd#13766,
+/// so twelve miss such a bug in about one of thirty drills.
 const KILLS: usize = 12;
 
-/// The pause before each kill. The check after a round does not see whether a standby streams
-/// again.
+/// The pause before each kill, in which a restarted standby can connect to its primary again. The
+/// check after a round does not wait for that.
 const REST: &str = "sleep 3s";
 
 /// The time that a kill waits for its call. Under full load, even a large segment is full by then.
@@ -79,6 +81,8 @@ impl Drill {
     pub fn write_scripts(mut self, usual: &Plan, rng: &mut ChaCha8Rng) -> Option<Playlist> {
         let node = parse_node(&self.lead.node)?;
         let can_go = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
+        // A targeted kill may hit a node that is still starting. `kinds_at` allows it only if the
+        // contract covers that.
         let has_faults =
             kinds_at(usual, node).contains(&FaultKind::Kill) && self.lead.outage.iter().all(can_go);
         if !has_faults || !usual.time.can_grow && usual.time.length.0 < LOAD_MIN {
@@ -119,7 +123,8 @@ impl Drill {
 }
 
 impl DrillQueue {
-    /// Adds the drills from an exploration that has kept this node away.
+    /// Adds the drills from a run that has kept the node `away` out of the cluster to see what it
+    /// does. Each of the `windows` has the moments that followed one lead.
     pub fn add(&mut self, windows: &[LeadSightings], away: &str) {
         // Order the drills by node. The first node is most often a primary, whose half-written
         // files reach others.
@@ -207,6 +212,7 @@ impl DrillKind {
 /// counts too, since it is most of an exploration's load.
 fn is_undisturbed(lead: &MomentLead) -> bool {
     match &lead.outage {
+        // `is_under_way` means that the moments came before the other node returned.
         Some(outage) => outage.is_under_way && outage.node != lead.node,
         None => lead.is_load_alone(),
     }

@@ -1,5 +1,6 @@
 //! A *ladder*: a soak's series of ever longer outages of one node, until the node does something
-//! new on its return. Targeted runs later inject faults at those new moments.
+//! new on its return. That is a new *moment*: a kind of file operation or log line. Later runs, the
+//! *targeted* ones, inject faults at those moments.
 //!
 //! Whether an outage was long enough for a snapshot shows only in what the node does afterwards.
 //!
@@ -60,8 +61,8 @@ impl Ladder {
         let allowed = usual.kinds_for(node);
         let kinds = Vec::from_iter(KINDS.into_iter().filter(|kind| allowed.contains(kind)));
 
-        // Adding the pass gives each node each kind of fault, and the changes of leaders, even if
-        // the counts have common factors.
+        // `number / count` counts the passes through all nodes. Adding it gives each node each kind
+        // of fault, and the changes of leaders, even if the counts have common factors.
         let turn = number % count + number / count;
         let is_leaders_turn = turn % LEADER_CHANGES_PERIOD == 1;
         Some(Ladder {
@@ -80,7 +81,8 @@ impl Ladder {
         })
     }
 
-    /// Returns the ladder's node and load, without an outage.
+    /// Returns the ladder's node and load as a *lead*, the conditions that bring moments about. It
+    /// has no outage.
     pub fn lead(&self) -> MomentLead {
         MomentLead {
             node: node_name(self.node),
@@ -124,6 +126,7 @@ impl Ladder {
             return None;
         }
 
+        // Only the return from the longest outage counts. The others are less than half as long.
         let has_new_return = novel
             .iter()
             .any(|lead| lead.is_return_after(self.longest() / 2));
@@ -138,8 +141,8 @@ impl Ladder {
             return None;
         }
 
-        // Small values give the most operations. If operations were enough, then bytes or time were
-        // lacking, so the sizes stay.
+        // If the node would miss too few operations, switch to small values, which give the most.
+        // Otherwise it may have missed too few bytes or too little time, so keep the sizes.
         let mut load = self.load.clone();
         let lacks_operations = seconds > LAST_SECONDS.0;
         if lacks_operations {
@@ -148,8 +151,9 @@ impl Ladder {
         Some(Ladder {
             load,
             lengths: vec![seconds.clamp(LAST_SECONDS.0, LAST_SECONDS.1) as u16],
-            // The new calls may be only a new segment, so the long outage still comes. It can wait
-            // if the node has missed enough for a snapshot.
+            // The new file operations may only be a new segment of the node's log, and not a
+            // snapshot. So the long outage still comes. It can wait if the node has missed enough
+            // for a snapshot.
             is_urgent: !has_new_return || lacks_operations,
             ..self.clone()
         })

@@ -3,7 +3,10 @@
 //!
 //! A *moment* is a kind of file operation or log line at a node. A *lead* is the load and the
 //! faults that preceded it. A *situation* is a lead together with its *targets*, the moments at
-//! which later runs inject faults.
+//! which later runs inject faults. The first situation to show a moment *owns* it.
+//!
+//! A *window* has the moments of one run that followed one lead; `sightings` collects them. An
+//! [`Intent`] says why the soak chose the run.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,11 +59,13 @@ fn keep_leads(
     can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     match intent {
-        // Keep none, since the first lead to show a moment would own it. Under the usual load and
-        // settings, a new segment comes by chance during one of many faults, and a repetition of
-        // that fault would wait for it in vain.
+        // Keep no lead of the soak's first runs, or of its runs with much data. The first lead to
+        // show a moment would own it. Under the usual load and settings, a node starts a new
+        // segment of its log by chance during one of many faults. A repetition of that fault would
+        // wait for it in vain.
         Intent::Opening | Intent::Stretch => Vec::new(),
-        // Runs that repeat the faults of a failed one would mostly repeat its failure.
+        // Runs that repeat the faults of a failed one would mostly repeat its failure. A blind run
+        // has random faults.
         Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
         Intent::Blind | Intent::Aim(_) | Intent::Explore(_) => {
             add_situations(memory, windows, can_repeat)
@@ -85,6 +90,7 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
         if fault.moment().is_some() && !was_cut_off_already(fault, &report.faults) {
             let first = Tries {
                 count: 0,
+                // The total time of all soaks so far.
                 first_after_seconds: memory.seconds,
             };
             let tried = &mut memory.record_mut(&aim.moment).tried;
@@ -131,6 +137,7 @@ fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repeti
 
             let record = memory.record_mut(moment);
             record.count += sighting.count;
+            // The fewer occasions a moment has, the rarer it is, and the sooner it is targeted.
             record.occasions += u64::from(is_occasion);
         }
     }
@@ -157,6 +164,7 @@ fn add_situations(
 ) -> Vec<MomentLead> {
     let possible = memory.situations.iter().filter(|it| can_repeat(&it.lead));
     let targets = possible.flat_map(|it| &it.targets);
+    // A moment is known if a situation owns it, and has not missed it several times in a row.
     let reliable = targets.filter(|it| it.is_own && it.is_reliable());
     let mut known: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
 
@@ -171,6 +179,7 @@ fn add_situations(
         if has_new_calls {
             novel.push(lead.clone());
         }
+        // Under a fault, a lead with new calls gets its usual calls as targets further below.
         if lead.is_load_alone() || !has_new_calls {
             add_routine_calls(memory, &lead, &usual);
         }
@@ -178,8 +187,8 @@ fn add_situations(
             continue;
         }
 
-        // After a targeted fault, a usual call could not be distinguished from the same call before
-        // that fault.
+        // `lead.first` is a targeted fault in whose recovery the moments came. After it, a usual
+        // call could not be distinguished from the same call before that fault.
         let (unusual_from, precursor) = match (&lead.first, &lead.outage) {
             (Some(_), _) => (None, None),
             (None, None) => (start_of_unusual(&new), None),
@@ -187,12 +196,16 @@ fn add_situations(
         };
         let situation = memory.situation_mut(&lead);
         for (moment, _) in new {
+            // `true`: this situation owns the moment.
             situation.join_target(MomentTarget::new(moment, true));
         }
 
-        // The call that does the harm may be a usual one in an unusual place, such as the write of a
-        // snapshot that was received. A node may also take a snapshot of its own as it starts, so a fault
-        // waits for the new file first. Without one, the first call of its kind must be in this place.
+        // The call that does the harm may be a usual one in an unusual place, such as the write of
+        // a snapshot that was received. The situation does not own such a moment.
+        //
+        // A node may also take a snapshot of its own as it starts, so a fault waits for the new
+        // file first. If there is no new file, the fault hits the first call of its kind. That call
+        // is a target only if it came after the unusual activity began.
         for (moment, sighting) in usual.into_iter().filter(|(it, _)| it.is_on_file()) {
             let mut target = MomentTarget::new(moment, false);
             if let Some((creation, at)) = &precursor
@@ -217,8 +230,8 @@ fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Mome
     };
     let known = targets_where(memory, |other| RoutinePlace::of(other) == Some(place));
     let routine = targets_where(memory, MomentLead::is_load_alone);
-    // A catch-up that already has calls as targets gets no more. Routine calls would make it rank
-    // as less rare.
+    // A catch-up that already has calls as targets gets no more. `ranking` takes the mean rarity of
+    // a situation's own moments, which common calls would lower.
     if place.is_catching_up && known.iter().any(Moment::is_on_file) {
         return;
     }

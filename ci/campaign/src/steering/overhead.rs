@@ -38,6 +38,7 @@ impl RunOverhead {
 
     fn add_phase(&mut self, phase: Phase, seconds: f64) {
         match phase {
+            // The burst of contention before the load tests the system too, so it is no overhead.
             Phase::Pressure | Phase::Load => {}
             Phase::Recovery | Phase::FinalReads | Phase::Digests | Phase::Check => {
                 self.growing += seconds;

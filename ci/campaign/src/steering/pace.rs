@@ -9,7 +9,7 @@ use tribunal_plan::Plan;
 const REJOIN: Duration = Duration::from_millis(1_500);
 
 /// The time for the targeted faults of one run, unless its system is slow, and their highest
-/// number.
+/// number. An *aim* is one such fault with its trigger point.
 const ATTACK_TIME: Duration = Duration::from_secs(30);
 const AIMS_MAX: usize = 12;
 
@@ -20,6 +20,7 @@ const CALM_END: Duration = Duration::from_secs(1);
 pub struct SteeringPace {
     /// The time from the end of a node until it is back at work.
     pub recovery: Duration,
+    /// The shortest load that is worth the start and the checks of a run.
     least_load: Duration,
     /// The length of the load, if the user has set it.
     pub fixed_load: Option<Duration>,
@@ -35,10 +36,12 @@ impl SteeringPace {
         }
     }
 
-    /// Returns the number of targeted faults that a run with this outage has time for. After a long
-    /// outage, the faults get as much time as the outage took.
+    /// Returns the number of targeted faults that a run has time for, if it first keeps a node away
+    /// for `outage`. A long outage is costly to repeat, so the faults get at least as much time as
+    /// it took.
     pub fn aims_max(self, outage: Duration) -> usize {
         let free_time = ATTACK_TIME.max(self.least_load).max(outage);
+        // With a fixed load, leave the other half for the outage and the recovery.
         let time = self.fixed_load.map_or(free_time, |load| load / 2);
         (time.div_duration_f64(self.recovery) as usize).clamp(2, AIMS_MAX)
     }

@@ -1,6 +1,7 @@
-//! Ranks the pairs of moment and fault that a soak should try next. A *moment* is a kind of file
-//! operation or log line at a node. A *situation* is a *lead* (a load and an outage) with the
-//! moments that followed it.
+//! Ranks the pairs of moment and fault that a soak should try next. A *moment* is a kind of log
+//! line, or of system *call* on a file, at a node. A *situation* is a *lead* (a load and an outage)
+//! with the moments that followed it. Its *own* moments are those that no earlier situation had. An
+//! *aim* is a fault at a moment.
 //!
 //! The weights are judgement, not measurement. Only their order matters much.
 
@@ -26,8 +27,8 @@ pub const AIMED_KINDS: [(FaultKind, f64); 5] = [
     (FaultKind::Partition, 0.25),
 ];
 
-/// The weight of a log line relative to a call. A call is held back until its fault is injected,
-/// while a fault can only follow a line. There are also far more lines.
+/// The weight of a log line relative to a call. The harness can stop a node inside a call until the
+/// fault is injected, while a fault can only follow a line. There are also far more lines.
 const LINE_WEIGHT: f64 = 0.3;
 
 /// The weight of a sync of a file that was never seen to change. PostgreSQL syncs every file and
@@ -48,11 +49,12 @@ const WITHOUT_NEW_CALLS_WEIGHT: f64 = 0.5;
 /// The factor for a return from a long outage. Random runs never reach those moments.
 const LONG_OUTAGE_WEIGHT: f64 = 3.0;
 
-/// The factor for a workload other than the usual one, which reveals most. A moment under another
-/// workload has to be rarer to rank as high.
+/// The factor for a workload other than the usual one. The usual workload reveals most, so a moment
+/// under another has to be rarer to rank as high.
 const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
 
-/// A random factor, so that shards try different pairs among those of similar weight.
+/// A random factor, so that parallel parts of a soak try different pairs among those of similar
+/// weight.
 const JITTER: std::ops::Range<f64> = 0.75..1.25;
 
 /// A lead to repeat, and the faults to inject at its moments.
@@ -77,7 +79,9 @@ pub fn is_aimed_kind(kind: FaultKind) -> bool {
     AIMED_KINDS.iter().any(|(aimed, _)| *aimed == kind)
 }
 
-/// Returns an attack on each situation with each kind of fault, the best first.
+/// Returns an attack on each situation with each kind of fault, the best first. `usual` is the
+/// soak's plan without random options. `can_intercept` is false if file operations cannot be
+/// trigger points.
 ///
 /// An attack has only one kind of fault. Otherwise a system that fails under one kind would hide
 /// the effects of the others.
@@ -88,6 +92,7 @@ pub fn rank(
     can_intercept: bool,
     rng: &mut ChaCha8Rng,
 ) -> Vec<Attack> {
+    // The number of targeted faults in a run without an outage.
     let aims_max = pace.aims_max(Duration::ZERO);
     let rankers = AIMED_KINDS.map(|(fault, weight)| PairRanker {
         memory,
@@ -119,7 +124,8 @@ pub fn rank(
 }
 
 /// Returns the kinds of fault that may be targeted at a node. A targeted fault can end a node that
-/// is still starting, so such kinds need a contract that covers restart storms.
+/// is still starting. So such kinds need a contract that covers `restart-storm`, which kills a node
+/// again and again as it starts.
 pub fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
     let services = usual.system.services_alone();
     let service = services.iter().find(|(it, _)| it.nodes().contains(&node));
@@ -154,6 +160,8 @@ impl PairRanker<'_> {
         let of_place = self.rarity_of_place(situation);
         let mut pairs = Vec::new();
         for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
+            // `since` is a new call that must come before this moment. The moment is then as rare
+            // as that call.
             let rarity = if target.is_own || target.since.is_some() {
                 self.rarity(target)
             } else {
@@ -223,6 +231,7 @@ impl PairRanker<'_> {
         let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
         let novelty = match target.tried.get(&fault) {
             Some(count) => TRIED_HERE_WEIGHT / *count as f64,
+            // Tries elsewhere did not wait for the call in `since`, so they do not count.
             None if target.since.is_some() => 1.0,
             None if record.is_some_and(|it| it.tried.contains_key(&fault)) => {
                 TRIED_ELSEWHERE_WEIGHT
@@ -253,7 +262,8 @@ impl PairRanker<'_> {
         }
     }
 
-    /// Returns the rarity of a moment, from 0 to 1. A moment that came on only one occasion has 1.
+    /// Returns the rarity of a moment, from 0 to 1. It is 1 if only one fault, or the load of only
+    /// one run, has ever led to the moment.
     fn rarity(&self, target: &MomentTarget) -> f64 {
         let record = self
             .memory

@@ -1,6 +1,7 @@
 //! Writes the schedule of a soak's *steered* run. An exploration keeps a node away to see what it
-//! does on its return. An attack repeats such a *lead*, and injects faults at the *moments* (file
-//! operations and log lines) that followed it.
+//! does on its return. That reveals *moments*: kinds of file operation and log line. The load and
+//! the outage that led to them are their *lead*. An attack repeats a lead, and injects faults at
+//! its moments. Each such fault is an *aim*.
 //!
 //! ```text
 //!   explore   load ── away ── back ── away for longer ── back ── …
@@ -10,6 +11,8 @@
 //!
 //! A node that is ended while it catches up must begin again. So one outage serves several targeted
 //! faults, and each but the first also interrupts a recovery.
+//!
+//! The parameter `usual` is the soak's plan without random options.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -53,7 +56,8 @@ const OUTAGE_MAX: Duration = Duration::from_secs(80);
 const ENDED_FOR: Duration = Duration::from_millis(200);
 const SILENCED_FOR: Duration = Duration::from_secs(2);
 
-/// The latest occurrence of a call that a fault may wait for, if its pair was tried before.
+/// The latest occurrence of a call that a fault may wait for, if the same fault was tried at that
+/// call before.
 const REPEAT_ORDINAL_MAX: u64 = 4;
 
 /// The number of changes of leader at the end of an outage, if there is time.
@@ -98,15 +102,18 @@ pub fn attack(
     let (lead, mut faults) = (&attack.lead, Vec::new());
     let (mut waits_from, mut back_at) = (SECOND, SECOND);
     if let Some(outage) = &lead.outage {
+        // `miss_share` is the share of the lead's moments that did not come the last time.
         let lasts = outage.length().mul_f64(MARGIN + attack.miss_share);
         let lasts = whole_ms(lasts.min(OUTAGE_MAX));
         faults = keep_away(usual, outage, SECOND, lasts)?;
         back_at += lasts;
+        // If the moments came only after the node's return, the faults need not wait any earlier.
         if !outage.is_under_way {
             waits_from = back_at - HEAD_START;
         }
     }
 
+    // If the moments came in the recovery from another targeted fault, repeat that fault first.
     let first = lead.first.iter().map(|aim| (aim, 0));
     let aims = Vec::from_iter(first.chain(attack.aims.iter().map(|(aim, tries)| (aim, *tries))));
     let aims_end = waits_from + pace.recovery * aims.len() as u32;
@@ -128,6 +135,7 @@ pub fn attack(
         };
         let ordinals = 1..=REPEAT_ORDINAL_MAX.min(tries + 1);
         let mut fault = aimed_fault(usual, aim, ordinals, (node, at), rng)?;
+        // A precursor is a call that must come before the moment counts.
         fault.since = attack.precursors.get(&aim.moment).and_then(as_precursor);
         faults.push(fault);
     }
@@ -174,6 +182,7 @@ fn aimed_fault(
         SILENCED_FOR
     };
     let mut fault = fault_on(usual, aim.fault, node, at, lasts)?;
+    // Choose the kind of cut at random, unless the harness carries the nodes' messages one by one.
     if fault.cut.is_some() && !usual.system.info.sends_lines() {
         fault.cut = Cut::DEFAULT.choose(rng).copied();
     }

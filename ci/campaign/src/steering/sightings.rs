@@ -1,6 +1,9 @@
 //! Collects the *moments* of a finished run: the kinds of file operation and log line at each node.
-//! Groups them by their *lead*, the load and the fault that preceded them, so that a soak can
-//! repeat it.
+//! Groups them by their *lead*, the load and the fault that preceded them. A soak can repeat a lead
+//! to bring its moments about again.
+//!
+//! A *steered* run has planned faults: it keeps one node away, in an *outage*, or injects
+//! *targeted* faults at moments.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -70,6 +73,7 @@ pub fn collect(
     let mut counts: BTreeMap<(Cause, Node), BTreeMap<Moment, Sighting>> = BTreeMap::new();
     for (node, moment, times) in calls(plan, report).into_iter().chain(lines(plan, report)) {
         let name = node_name(node);
+        // Count only the moments from the time in which faults can come.
         for at in times
             .into_iter()
             .filter(|at| report.activity.load.contains(at))
@@ -93,6 +97,7 @@ pub fn collect(
             node: node_name(node),
             load: load.clone(),
             outage: None,
+            // No targeted fault has preceded these moments.
             first: None,
         };
         let lead = match cause {
@@ -195,7 +200,8 @@ fn lead_after(
     intent: &Intent,
 ) -> Option<MomentLead> {
     let is_own = fault.targets.contains(&plain.node);
-    // A node that is shutting down cannot get a second fault.
+    // A steered run can repeat only the kinds of fault that it can target. A node that is shutting
+    // down cannot get a second fault, while one that is only cut off can.
     if !is_aimed_kind(fault.fault) || is_own && !is_healing && fault.fault != FaultKind::Partition {
         return None;
     }
@@ -215,6 +221,7 @@ fn lead_after(
 
     // Otherwise the fault is an outage, which must have kept one known node away.
     let away = match &fault.targets[..] {
+        // A partition without two sides keeps no single node away.
         _ if !fault.shape.is_none_or(Shape::has_sides) => return None,
         _ if is_own => &plain.node,
         [only] => only,
@@ -229,6 +236,8 @@ fn lead_after(
         is_under_way: !is_healing,
     };
     match intent {
+        // These runs did not plan the outage. An exploring run did, as part of a *ladder* of ever
+        // longer ones.
         Intent::Opening | Intent::Blind | Intent::Stretch => {}
         Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
         // Use the planned length. This is the same outage, although it was run with a margin.

@@ -2,8 +2,8 @@
 //! behind a slow link, many large values that a node misses, and a long silent cut. *Ballast* is
 //! the extra data that they write.
 //!
-//! Each takes a minute or two, and has little to vary. So they come once in the middle of a short soak,
-//! and take turns now and then in a long one.
+//! Each takes a minute or two, and has little to vary. So all three come once, in the middle of a
+//! short soak, as far as its time allows. In a long soak, they then take turns now and then.
 
 use std::time::Duration;
 
@@ -20,8 +20,9 @@ pub const STRETCH_TIME: Duration = Duration::from_secs(120);
 /// time if that is sooner.
 const INTERVAL: Duration = Duration::from_secs(600);
 
-/// The step that builds a large state. A snapshot of that many keys takes longer over a slow link
-/// than most logs keep their entries. A slow system gets as many keys as it accepts in this time.
+/// The step that builds a large state. Sending a snapshot of that many keys over a slow link takes
+/// so long that most logs drop the entries that follow it meanwhile. A slow system gets as many
+/// keys as it accepts in this time.
 const MANY_KEYS: &str = "await 200000 keys --within 45s --optional";
 
 /// The step that writes large values. Most limits for a message are 64 MiB or less.
@@ -88,6 +89,7 @@ impl StretchQueue {
 struct StretchWriter<'a> {
     usual: &'a Plan,
     service: &'a ServiceLayout,
+    /// True if the nodes run in the virtual network, which can delay and drop packets.
     has_switch: bool,
     /// The suffix that names the service in a step, such as ` of db`. Empty unless the system has
     /// several services.
@@ -95,8 +97,9 @@ struct StretchWriter<'a> {
 }
 
 impl Stretch {
-    /// Returns the sizes of the run's values. The ballast is large anyway, but only a run with
-    /// texts has a client that is known to accept them.
+    /// Returns the sizes of the run's values. The ballast is large anyway. But large ballast
+    /// consists of texts, and the client is only known to accept texts if the run has large values
+    /// too.
     pub fn sizes(self) -> Sizes {
         match self {
             Stretch::LargeValues => Sizes::Mixed,
@@ -109,6 +112,7 @@ impl Stretch {
     pub fn write_script(self, usual: &Plan) -> Option<Script> {
         let layout = usual.layout();
         let service = layout.services.iter().find(|it| it.has_clients)?;
+        // `cast` assigns the nodes their parts in the script, and writes its steps.
         let mut cast = StretchWriter {
             usual,
             service,
@@ -188,6 +192,7 @@ impl StretchWriter<'_> {
         let cut = ["loss away --strength 100%", SILENCE, "heal away"];
         let mut steps = Vec::from(cut.map(str::to_owned));
 
+        // The number of nodes that may be away while the service still promises to serve.
         let spare = self.service.spare_nodes;
         // Spare the leader, since a new one would use other connections.
         let stay = match self.service.leader {
@@ -247,6 +252,8 @@ impl StretchWriter<'_> {
             return false;
         }
         let workload = load.make_workload(system, checks, *seed);
+        // Ask for the first write of ballast. It writes `text`, or a small number if that is
+        // `None`.
         load.ballast(&*workload, 0, text).is_some()
     }
 

@@ -1,5 +1,6 @@
-//! Gives a restarted node time to catch up, if the model has stale or eventual reads. Such a read
-//! must be right in the end, but not at once.
+//! Gives a node that `tribunal crashes` has restarted time to catch up, if the user's model has
+//! stale or eventual reads. Such a read must be right in the end, but not at once. A *disk* is the
+//! set of files that one crash leaves.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -33,9 +34,12 @@ impl CatchUpTime {
 }
 
 impl TrialCluster {
-    /// Repeats the reads that lag behind `before` and the `earlier` responses, and adds the new
-    /// responses to `answers`. Returns a failure if they stay behind while the host withholds time,
-    /// since they then prove nothing.
+    /// Repeats the reads that lag behind, and adds the new responses to `answers`, which holds
+    /// those of this start. `before` is the history up to the crash, and `earlier` has the
+    /// responses of earlier starts on this disk.
+    ///
+    /// Returns a failure if the reads stay behind while the host is overloaded, since they then
+    /// prove nothing.
     pub async fn catch_up(
         &mut self,
         before: &History,
@@ -87,10 +91,12 @@ impl TrialCluster {
         keys: &BTreeSet<Value>,
         node: usize,
     ) -> anyhow::Result<Option<Vec<Event>>> {
+        // The requests begin with the writes, which must not be repeated.
         let reads = self.requests.iter().skip(WRITES);
         let reads = reads.filter(|(_, key, _)| keys.contains(key));
         let reads: Vec<Request> = reads.cloned().collect();
 
+        // `send_requests` notes here why it is still waiting. Nothing reports that reason.
         let obstacle = Default::default();
         let sending = send_requests(&self.running.live.run, reads, node, &obstacle);
         match timeout(self.restart_limit(), sending).await {
@@ -106,6 +112,7 @@ fn excuse_wait(watch: MachineWatch, began: Instant) -> Option<RestartFailure> {
     let shortage = watch.finish().shortage(&(began..Instant::now()))?;
     Some(RestartFailure {
         failure: FailureKind::NoRecovery.because("A read was not right within `limits.settle`"),
+        // The wait was not cut short of the system's limit.
         is_early_timeout: false,
         shortage: Some(shortage),
     })
