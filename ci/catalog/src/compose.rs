@@ -65,12 +65,14 @@ fn read_alone(
     let request = StackRequest {
         files: vec![file.to_owned()],
         variables: chosen.clone(),
+        // Only the command line names these variables, so they are checked for misspellings.
         undeclared: chosen.keys().cloned().collect(),
         without: without.to_vec(),
     };
     let containers = resolve(request)?;
 
     let name = format!("{:.40}", containers.project);
+    // The Compose file is resolved already, so the key needs no path.
     let text = format!(
         "version = 1\nname = {}\ncompose = \"\"\n",
         Value::from(name)
@@ -97,7 +99,8 @@ fn read_with_manifest(
     chosen: &Settings,
     without: &[String],
 ) -> anyhow::Result<ComposedSystem> {
-    // A name with a dot is a setting of a service with `from`.
+    // A name with a dot is a setting of a service that takes its description `from` another
+    // manifest.
     let is_undeclared = |name: &&String| !keys.settings.contains_key(*name) && !name.contains('.');
     let undeclared = chosen.keys().filter(is_undeclared).cloned().collect();
     let mut variables = keys.settings;
@@ -136,6 +139,7 @@ fn resolve(mut request: StackRequest) -> anyhow::Result<Arc<ContainerStack>> {
 fn describe_services(containers: &ContainerStack) -> String {
     let mut services = Table::new();
     for service in &containers.services {
+        // If another service waits for this one to exit, it runs only once.
         let is_once = containers.is_awaited_job(&service.name);
         services.insert(
             service.name.clone(),
@@ -146,6 +150,7 @@ fn describe_services(containers: &ContainerStack) -> String {
 }
 
 fn describe_service(service: &ContainerService, is_once: bool) -> Table {
+    // Containers are started and probed by a hidden command of this program.
     let helper = |job: &[&str]| Value::from([&["{tribunal}", HELPER_COMMAND], job].concat());
     let mut table = Table::new();
     let mut set = |key: &str, value: Value| table.insert(key.to_owned(), value);

@@ -9,7 +9,8 @@ const MAIN_PROTOCOLS: [&str; 4] = ["paxos", "raft", "two-phase", "zab"];
 pub struct Conventions {
     /// The default faults of a campaign, if the nodes run on this host.
     pub default_faults: &'static [FaultKind],
-    /// The kinds of fault that need not take effect.
+    /// The kinds of fault that need not take effect. Any other kind that never does makes the
+    /// verdict unknown.
     pub optional_faults: &'static [FaultKind],
     /// Variants of operations that clients must leave out.
     pub unsupported_operations: &'static [&'static str],
@@ -20,7 +21,8 @@ pub struct Conventions {
     /// True if the load stays as the user has described it, with no bursts of contention and no
     /// random variation.
     pub has_fixed_load: bool,
-    /// True for the four main protocols. They survive any crash, and log their claims.
+    /// True for the four main protocols. They survive any crash, and log claims such as terms,
+    /// votes and decisions.
     pub is_main_protocol: bool,
     /// True if the last node calls itself n0.
     pub counts_from_zero: bool,

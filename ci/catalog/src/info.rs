@@ -53,6 +53,7 @@ pub struct SystemInfo {
     /// The faults that the system claims to survive. With several services, each has its own
     /// contract instead.
     pub contract: Contract,
+    /// The ways in which a run treats this system differently, although no manifest says so.
     pub conventions: Conventions,
     pub source: SystemSource,
     /// The services of the system's Compose file, if it has one.
@@ -148,6 +149,7 @@ fn no_manifest_error(file: &Path) -> anyhow::Error {
 fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {
     let own_workloads = tribunal_workload::own::workloads_of(&manifest)?;
     let workload = default_workload(&manifest, &own_workloads)?;
+    // `says` holds the parsed contents of the manifest.
     if let Some(name) = &manifest.says.level {
         lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
     }
@@ -188,6 +190,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
 /// The number of nodes that run all the time.
 fn lasting_nodes(manifest: &Manifest) -> u8 {
     match manifest.says.stack() {
+        // Count the nodes with clients and the backends, but not the nodes that run once.
         Some(stack) => stack.count_through(Duty::Backend),
         None => manifest.says.nodes.count(),
     }
@@ -224,6 +227,8 @@ fn default_workload(
     });
 
     let Some(workload) = fitting.first() else {
+        // List only the workloads that need no further capability, since a driver can serve no
+        // others.
         let asked = |entry: &&WorkloadInfo| entry.needs.is_none();
         let needs = WORKLOADS.iter().filter(asked);
         let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
@@ -267,8 +272,9 @@ fn default_faults(
     Ok(faults)
 }
 
-/// Expands the contract of a service into single faults. The limit of a package applies to all its
-/// faults, and the limit of `kill` to all faults that end nodes, unless they are listed themselves.
+/// Expands the contract of a service into single faults. A *package* is a name for several kinds of
+/// fault, such as `packet`. The limit of a package applies to all its faults, and the limit of
+/// `kill` to all faults that end nodes, unless they are listed themselves.
 fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
     let declared = service.contract;
     let mut contract = declared.clone();
@@ -420,6 +426,7 @@ impl SystemInfo {
             capabilities: server.capabilities,
             workload: own_workload.map_or(server.workload, |it| it.name),
             own_workloads: Vec::new(),
+            // A run has five nodes by default, or the nearest number that the protocol allows.
             nodes: assumptions.size_near(5),
             faults,
             contract,
@@ -569,8 +576,8 @@ impl SystemInfo {
         Some(self.manifest()?.says.client_service())
     }
 
-    /// Returns whether the manifest claims in `stands` to survive this kind of fault, on at least
-    /// one node.
+    /// Returns whether the manifest names this kind of fault in `stands`, and so promises to
+    /// survive it on at least one node.
     pub fn names_promise(&self, kind: FaultKind) -> bool {
         let mut extents = self
             .services()
@@ -615,7 +622,7 @@ impl SystemInfo {
     }
 
     /// Returns whether the harness can handle single messages between the nodes. The messages must
-    /// be lines, and none may bypass the proxies.
+    /// be lines, and none may bypass the proxies that the harness puts between the nodes.
     pub fn sends_lines(&self) -> bool {
         let has_lines = |program: &Program| program.sends_lines && !program.advertises;
         self.shares_ports() && !self.has_localhost_ports() && self.programs().all(has_lines)
@@ -680,8 +687,9 @@ impl SystemInfo {
     /// The default trigger points for `crash-at`. An empty list means any output.
     pub fn crash_points(&self) -> Vec<CrashChoice> {
         let mut outputs = CrashChoice::any();
-        // Few protocols that users write have outputs that do not wait for the disk, so leave those
-        // out.
+        // Only a user's own protocol gets a list. Leave out the *early* outputs, which overtake a
+        // write to disk. Few protocols that users write have them, so a fault would wait for them
+        // in vain.
         let is_own = registered::own_protocol(&self.name).is_some();
         outputs.retain(|choice| is_own && !choice.output.after.is_early());
         outputs

@@ -47,7 +47,9 @@ pub fn all() -> Vec<SystemEntry> {
     let systems = registered::systems().into_iter();
     let entry = |system: tribunal_systems::System| {
         Some(SystemEntry {
+            // `model` is the protocol for the model checker. A system without one is left out.
             model: system.model?(),
+            // The server of a toy is only for demonstration, so campaigns do not use it.
             server: system.server.filter(|_| !system.is_toy),
         })
     };
@@ -60,6 +62,7 @@ fn find_entry(name: &str) -> Option<SystemEntry> {
 
 pub fn names() -> Vec<&'static str> {
     let ours = all().into_iter().map(|entry| entry.model.name());
+    // Add the third-party systems whose manifests come with this program.
     ours.chain(shipped::MANIFESTS.iter().map(|(name, _)| *name))
         .collect()
 }
@@ -107,6 +110,8 @@ fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
         );
     };
     if let Some(server) = entry.server {
+        // Some protocols need a series of fresh instances in a run, and have a special server for
+        // that.
         let of_instances = registered::own_protocol(name).and_then(|it| it.instance_server);
         return Ok(of_instances.unwrap_or(server));
     }

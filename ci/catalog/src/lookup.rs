@@ -132,6 +132,7 @@ pub fn specification(name: &str) -> anyhow::Result<Checker> {
 /// Finds a system's seeded bug. Refuses a bug that the catalogue only describes without
 /// implementing it.
 pub fn bug<'a>(system: &str, bugs: &'a [Bug], name: &str) -> anyhow::Result<&'a Bug> {
+    // A bug's `hosts` are the ways known to reveal it, such as `run`.
     let is_built = |bug: &&Bug| !bug.hosts.is_empty();
     let described = bugs.iter().find(|bug| bug.name == name && !is_built(bug));
     if let Some(Bug { about, .. }) = described {
@@ -143,7 +144,8 @@ pub fn bug<'a>(system: &str, bugs: &'a [Bug], name: &str) -> anyhow::Result<&'a 
 }
 
 /// Warns if this command is not known to reveal a seeded bug, because a valid verdict would
-/// mislead.
+/// mislead. `host` names the way in which the protocol is executed: `run`, `simulate`, or a value
+/// of `check --host`.
 pub fn warn_if_hidden(bug: &Bug, host: &str) {
     if !bug.hosts.contains(&host) {
         let command = |host: &&str| match *host {
@@ -168,8 +170,9 @@ pub fn print_bug_hint(command: &str, system: &str, bug: &Bug, host: &str, args: 
     }
 }
 
-/// Returns the fault with this name, or the faults of a package. A system's own fault takes
-/// precedence over a package.
+/// Returns the fault with this name, or the faults of a *package*: a name for several kinds, such
+/// as `packet`. The name is first parsed as a single fault. So a fault that a manifest defines
+/// takes precedence over a package of the same name.
 pub fn faults_named(word: &str) -> Result<Vec<FaultKind>, UnknownWord> {
     let package = FaultKind::PACKAGES.iter().find(|(name, _)| *name == word);
     match (word.parse(), package) {

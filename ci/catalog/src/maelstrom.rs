@@ -1,4 +1,5 @@
-//! The conventions of nodes that were written for Maelstrom.
+//! The ways in which a run treats nodes that were written for Maelstrom differently from other
+//! systems. `info` stores these *conventions* in the system's description.
 
 use tribunal_adapter::settings::Settings;
 use tribunal_nemesis::FaultKind;
@@ -40,6 +41,7 @@ pub(super) fn conventions(settings: &Settings) -> anyhow::Result<Conventions> {
         availability: availability.map(|text| parse_share(text)).transpose()?,
         // The exercises state a rate, and count messages for each operation.
         has_fixed_load: true,
+        // Only the built-in Paxos, Raft, two-phase commit and Zab are.
         is_main_protocol: false,
         counts_from_zero: settings.get("first-node").is_some_and(|name| name == "n0"),
         unused_flag_notes: unused_flags.split_terminator(',').map(why_unused).collect(),
