@@ -53,6 +53,7 @@ fn render(messages: &mut [RoutedMessage], began: f64) -> Option<String> {
         ));
     }
     // Messages overlap in time, so each leaves from the last step that ended before it was sent.
+    // Step 0 is the heading, so `steps[before]` belongs to the last of those `before` messages.
     for message in messages.iter().filter(|it| it.arrived.is_some()) {
         let before = messages.partition_point(|it| it.end_time() <= message.sent);
         let (from, to, words) = (&message.from, &message.to, message.label());

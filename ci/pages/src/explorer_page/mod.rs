@@ -16,6 +16,7 @@ use super::server::POLICY;
 
 /// The page's scripts. They share one scope, and the last script starts the page.
 const SCRIPTS: [&str; 7] = [
+    // The helpers that show texts from the system under test.
     FOREIGN_TEXT,
     path_page::DIAGRAM,
     include_str!("slots.js"),

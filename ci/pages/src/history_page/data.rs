@@ -35,7 +35,8 @@ pub struct HistoryPage {
     facts: Vec<PageFact>,
     next: Vec<NextCommand>,
     witness: Json,
-    /// True if the states in the witness are descriptions that a model wrote, rather than values.
+    /// True if the states in the witness are descriptions that a user's model wrote, rather than
+    /// values.
     has_model: bool,
     /// The operations of the witness, in its order. For a single object, the operations around them
     /// are included too.
@@ -96,6 +97,7 @@ struct OperationBar {
     label: String,
     f: String,
     value: String,
+    /// The value that the operation returned, as text.
     #[serde(skip_serializing_if = "Option::is_none")]
     seen: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -108,6 +110,7 @@ struct OperationBar {
     /// True if the operation had no effect and says nothing about the key.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     silent: bool,
+    /// The index of the invocation's event. `invoked_ns` is its time.
     invoked: u64,
     invoked_ns: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -145,6 +148,7 @@ impl HistoryPage {
                 let fields = WitnessFields::of(witness);
                 let operations = fields.invocations().filter_map(|invoked| {
                     let place = all.binary_search_by_key(&invoked, |it| it.invoked).ok()?;
+                    // There is no prefix here, so `u64::MAX` shows every completion.
                     Some(OperationBar::new(&all[place], history, u64::MAX))
                 });
                 page.operations.extend(operations);
@@ -170,6 +174,7 @@ impl HistoryPage {
             before: begun - kept.len(),
             after: on_key.len() - begun,
         };
+        // If the page is built from a part of a long history, also count what that part lacks.
         if let Some(scope) = &excerpt.scope {
             page.left_out.before += scope.missing_before;
             page.left_out.after += scope.missing_after;

@@ -43,6 +43,8 @@ pub fn faults_between(history: &History, from: u64, until: u64) -> Vec<FaultBar>
 impl FaultBar {
     fn new(span: &FaultSpan<'_>) -> Self {
         let (first, last, is_moment) = (span.first, span.last, span.is_moment);
+        // A single event has an arbitrary value, which may be long. Other faults have a shape and
+        // targets.
         let words = span.words.iter().map(|value| match is_moment {
             true => brief(value),
             false => plain_text(value),
@@ -53,6 +55,7 @@ impl FaultBar {
             Some(Value::Map(evidence)) => evidence.get("says").map(plain_text),
             _ => None,
         };
+        // A single event has no end with evidence, so show its error instead.
         let says = says.or_else(|| first.error.clone().filter(|_| is_moment));
         let ends_processes = span.name().parse().is_ok_and(FaultKind::ends_processes);
         FaultBar {

@@ -47,6 +47,8 @@ const TIMELINE: PageAssets = PageAssets {
     body: include_str!("page.html"),
     style: include_str!("page.css"),
     scripts: &[
+        // `FOREIGN_TEXT` shows texts from the system under test. `FRAMED` lets the page work inside
+        // the page of a run.
         FOREIGN_TEXT,
         include_str!("model.js"),
         include_str!("view.js"),
@@ -71,6 +73,7 @@ const BOXES: PageAssets = PageAssets {
 };
 
 pub fn render(page: &HistoryPage) -> String {
+    // Only the page of a single object has a text drawing.
     let assets = match page.text {
         Some(_) => &TIMELINE,
         None => &BOXES,
@@ -109,6 +112,7 @@ pub fn page_info(plan: &Plan, run: &Path) -> PageInfo {
     facts.push(PageFact::new("run", run.display()));
     let (word, program) = (shell_path(run), program::name());
     let next = |about, command: String| NextCommand { about, command };
+    // `verify` runs the user's own programs from a run's folder only with `--trust`.
     let trust = plan.load.workload.own.map_or("", |_| " --trust");
     let mut steps = vec![
         next("run it again", format!("{program} replay {word}")),

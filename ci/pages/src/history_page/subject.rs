@@ -32,6 +32,8 @@ impl HistoryPage {
         mut about: PageInfo,
     ) -> Result<HistoryPage, HistoryError> {
         let headline = diagnosis.headline.text.clone();
+        // Only an example with a count of `keys` was found by the diagnosis. Any other comes from
+        // the witness itself.
         let Some(example) = diagnosis
             .anomalies
             .examples
@@ -61,6 +63,7 @@ impl HistoryPage {
             if let Verdict::Invalid(witness) = tribunal_checker::check(&history, &options)?.verdict
                 && is_about(&witness, &story)
             {
+                // Tell the reader that the page shows only a part of the key's operations.
                 about.facts.push(PageFact::new(
                     "drawn",
                     "the key's writes, and the reads of this violation",

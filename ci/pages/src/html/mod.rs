@@ -44,7 +44,8 @@ pub fn frame(policy: &str, title: &str, style: &str, body: &str, script: &str) -
     fill_template(FRAME, &parts)
 }
 
-/// Fails if the file cannot be read, or exists and does not begin with `begins_with`.
+/// Fails if the file cannot be read, or exists and does not begin with `begins_with`. This keeps a
+/// page from overwriting a file of the user's.
 pub fn check_marker(path: &Path, begins_with: &str) -> io::Result<()> {
     let file = match File::open(path) {
         Ok(file) => file,

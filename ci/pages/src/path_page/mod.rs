@@ -90,12 +90,15 @@ pub fn write(path: &Path, answer: &Json) -> anyhow::Result<()> {
 
 fn render(title: &str, data: &Json) -> String {
     let body = fill_template(BODY, &[("data", &html::script_json(data))]);
+    // `FOREIGN_TEXT` shows texts from the system under test. `FRAMED` lets the page work inside the
+    // page of a run.
     let script = format!("{FOREIGN_TEXT}{DIAGRAM}{SCRIPT}{FRAMED}");
     html::frame(OFFLINE_POLICY, title, STYLE, &body, &script)
 }
 
 /// A page with messages as its steps.
 pub fn render_messages(steps: Vec<Json>) -> String {
+    // The first step only states the time at which the diagram begins.
     let heading = format!("{} messages between nodes", steps.len() - 1);
     let data = json!({ "heading": heading, "properties": [{ "path": steps }] });
     render(&heading, &data)

@@ -56,7 +56,8 @@ pub struct PlotData {
     pub faults: Vec<PlotFault>,
     pub leaders: Vec<Leadership>,
     pub maintenance: Vec<PlotMaintenance>,
-    /// The commands of scripts, under their verbs.
+    /// The commands that steps of scenarios ran, under their verbs. `maintenance` has the
+    /// manifest's `[maintenance]` commands.
     pub commands: Vec<PlotMaintenance>,
     /// The services that run all the time. Empty for a system with one kind of node.
     pub services: Vec<ServiceReport>,
@@ -377,7 +378,8 @@ fn outages(operations: &[PlotOp], mut served: Vec<u64>, faults: &[PlotFault]) ->
     let gaps = served.windows(2).filter(|gap| gap[1] - gap[0] > OUTAGE_NS);
     let mut asked: Vec<u64> = operations.iter().map(|it| it.begin).collect();
     asked.sort_unstable();
-    // A gap is an outage only if a client sent a request in its first half.
+    // A gap is an outage only if a client sent a request in its first half. Otherwise the clients
+    // were idle for most of it.
     let is_asked = |from: u64, until: u64| {
         let before = |at: u64| asked.partition_point(|begin| *begin < at);
         before(from) < before(from + (until - from) / 2)

@@ -52,6 +52,7 @@ struct MergedLine {
 /// Reads the logs of a run. `refuted` is the time of the violation in milliseconds since the
 /// history began. The report has the time of day of that beginning.
 pub fn read(folder: &Path, report: &SavedReport, refuted: Option<f64>) -> RunLogs {
+    // The times around the operations of the counterexample, and around the likeliest fault.
     let close_times = report.circumstances().map(|it| it.close_ranges());
     let close_times = close_times.unwrap_or_default();
     // Only a run with a verdict records when its history began.
@@ -83,6 +84,7 @@ fn lines_during(node: &str, lines: &[LogLine], times: &[Range<LogTime>]) -> Vec<
         let Some(at_ms) = line.at_ms.filter(is_wanted) else {
             continue;
         };
+        // Lines are of the same kind if they differ only in numbers and ids.
         let kind = kind_of(&line.text);
         let count = counts.entry(kind.clone()).or_default();
         *count += 1;

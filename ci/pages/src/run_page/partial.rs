@@ -27,6 +27,7 @@ struct PartialReport<'a> {
     operations: OpCounts,
     faults: Vec<Json>,
     checks: [(); 0],
+    /// The options of the run, for the head of its page. `None` for a history without a run.
     #[serde(flatten)]
     campaign: Option<CampaignFields>,
 }
@@ -71,6 +72,7 @@ pub fn of_run(folder: &Path) -> anyhow::Result<Json> {
 
 /// Makes up the services of a run without a verdict: each named node becomes a service.
 pub fn services(folder: &Path) -> Vec<ServiceReport> {
+    // Skip the nodes that only have a number, such as `n1`.
     let named = node_folders(folder)
         .into_iter()
         .filter(NodeFolder::has_name);
@@ -123,10 +125,12 @@ fn fault_json(span: &FaultSpan<'_>) -> Json {
         "fault": span.name(),
         "targets": span.words.iter().map(|value| plain_text(value)).collect::<Vec<_>>(),
         "outcome": "installed",
+        // Other tools do not say whether a fault had an effect. The charts would hide it otherwise.
         "effective": result.effective.unwrap_or(true),
         "evidence": result.evidence,
         "reason": result.reason,
         "began_ns": span.first.time,
+        // A fault that is a single event has no known end, so it gets no length.
         "healed_ns": span.last.or(span.is_moment.then_some(span.first)).map(|last| last.time),
     })
 }

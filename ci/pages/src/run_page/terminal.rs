@@ -19,8 +19,8 @@ const LABELS_LENGTH_MAX: usize = LABEL_WIDTH - 4;
 /// The number of fault rows that fit on one screen. A default run has as many kinds of fault.
 const FAULT_ROWS_MAX: usize = 3;
 
-/// The number of fault rows for a system of several services. There, the services matter more than
-/// the blank lines of the screen.
+/// The number of fault rows for a system of several services. A row for each service is worth a
+/// taller chart.
 const SERVICE_ROWS_MAX: usize = 5;
 
 /// The minimum number of columns for each bar of a row. With fewer, the bars cannot be told apart.
@@ -33,7 +33,7 @@ const NAME_WIDTH_MAX: usize = 24;
 #[derive(Clone, Copy)]
 enum FaultRows {
     ByKind,
-    /// A row for each node and for each edge.
+    /// A row for each node, and for each *edge*: the connections from one service to another.
     ByTarget,
     /// A row for each service, which also shows the faults on the service's calls.
     ByService,
@@ -65,7 +65,7 @@ impl Bar<'_> {
     }
 }
 
-/// Draws a row for each kind of fault, or for each node and edge of a stack.
+/// Draws a row for each kind of fault. For a system of services, draws one for each node and edge.
 pub fn chart(data: &PlotData, widest: usize) -> String {
     let rows = if data.services.is_empty() {
         FaultRows::ByKind
@@ -103,6 +103,7 @@ fn draw<'a>(
 ) -> String {
     let mut bars = leader_bars(data);
     bars.extend(fault_bars(data, fault_rows));
+    // These are the commands that steps of scenarios ran.
     bars.extend(command_bars("commands", &data.commands));
     bars.extend(last_bars);
     let lengths = bars.iter().map(|bar| bar.row.chars().count());
@@ -141,6 +142,8 @@ fn remove_crowded_rows(bars: &mut Vec<Bar<'_>>, width: usize) {
 fn rate_row(data: &PlotData, parts: &[TimeBucket]) -> String {
     let served = paced_rates(data, parts);
     let seconds = (data.length_ms / 1_000.0).max(0.001);
+    // `served` counts the operations in each interval. Convert the highest count to a rate per
+    // second.
     let most = served.iter().copied().fold(0.0, f64::max) * parts.len() as f64 / seconds;
 
     let mut pairs = parts.iter().zip(&served);

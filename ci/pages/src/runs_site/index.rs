@@ -103,6 +103,7 @@ impl RunIndex {
         run.seconds = Some(live.seconds);
         run.why = live.summary(is_running);
         run.drawing = is_running.then(|| live.chart());
+        // A run that was killed also shows how far it got.
         run.live = Some(live.clone());
         run
     }
@@ -158,8 +159,8 @@ fn finished_row(path: &Path, name: &str, report: &SavedReport) -> RunRow {
     }
 }
 
-/// The row of a run of `crashes`, if the folder has one. Such a run has no campaign file, and
-/// writes its report only at the end.
+/// The row of a run of `tribunal crashes`, if the folder has one. Such a run has no campaign file,
+/// and writes its report only at the end.
 fn crashes_row(path: &Path, name: &str) -> Option<RunRow> {
     let Some(report) = SavedReport::of_crashes(path) else {
         return running_crashes_row(path, name);
@@ -182,6 +183,7 @@ fn crashes_row(path: &Path, name: &str) -> Option<RunRow> {
 }
 
 fn running_crashes_row(path: &Path, name: &str) -> Option<RunRow> {
+    // The name consists of the system, a number and `BY_CRASHES`, joined by hyphens.
     let numbered = name.strip_suffix(BY_CRASHES)?.strip_suffix('-')?;
     let (system, _number) = numbered.rsplit_once('-')?;
     if !is_locked(path) {

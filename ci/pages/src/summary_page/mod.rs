@@ -22,7 +22,7 @@ const STYLE: &str = include_str!("page.css");
 #[derive(Default)]
 pub struct PageTop<'a> {
     pub heading: String,
-    /// The commands that were split, as a table.
+    /// The commands whose work was divided among shards, as a table.
     pub splits: Vec<Vec<String>>,
     /// Messages about parts that are missing or duplicated.
     pub problems: &'a [String],
@@ -60,6 +60,7 @@ pub fn render(summary: &Summary, top: &PageTop<'_>, folder: &Path) -> String {
     }
     body += "</table>\n";
 
+    // For a soak, add the trigger points that it has seen, and the faults tried at them.
     for summary in &summary.moments {
         moments::write(&mut body, summary);
     }
@@ -114,6 +115,7 @@ fn write_row(body: &mut String, row: &ResultRow, verdict: Conclusion, folder: &P
         _ => format!("<td>{ok}<td>{fail}<td>{info}"),
     };
 
+    // The number of faults that had an effect, as in `3 of 5`, and their kinds.
     let faults = escape(&format!("{} {}", row.faults, row.struck));
     let (seconds, began) = (row.seconds, format_utc(row.began_unix_ms));
     let _ = writeln!(

@@ -1,5 +1,5 @@
-//! Renders the trigger points of a soak against its faults, and a chart of the new pairs of trigger
-//! point and fault over time.
+//! Renders a soak's part of the summary page. A table has a row for each trigger point and a column
+//! for each kind of fault. A chart shows the new pairs of trigger point and fault over time.
 
 use std::fmt::Write;
 
