@@ -1,8 +1,10 @@
 //! The faults and the log lines around a violation, as data and for the terminal.
 //!
-//! A fault ranks higher the closer it came to the operations of the counterexample, or to the
-//! changes of the keys whose `@eventually` reads failed. Crashes and lost responses rank above
-//! faults that were only close.
+//! A fault ranks higher the closer it came to the operations of the counterexample. Crashes and
+//! lost responses rank above faults that were only close.
+//!
+//! A read that a user's model marks `@eventually` need only be right in the end. If such reads
+//! failed, faults are ranked by their distance from the changes of those keys instead.
 
 use std::ops::Range;
 
@@ -26,8 +28,8 @@ pub struct Circumstances {
     /// The span from the first operation of the counterexample until the violation.
     pub from_ms: LogTime,
     pub until_ms: LogTime,
-    /// Set if the wrong read waits for work in the background. The span then begins with the
-    /// changes of its key.
+    /// Set if the wrong read depends on work in the background, such as the update of a cache. The
+    /// span then begins with the changes of its key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub changes: Option<ChangedKey>,
     /// The *close times*: the start and end of each operation, and of the likeliest fault.

@@ -15,12 +15,14 @@ pub struct Anomalies {
     /// One example for each kind, the worst kind first.
     #[serde(rename = "anomalies", skip_serializing_if = "Vec::is_empty")]
     pub examples: Vec<Counterexample>,
-    /// The strongest consistency model that is known to hold, if only stale reads fail.
+    /// The strongest consistency model that is known to hold, if only stale reads fail. In this
+    /// file, a *model* is always a consistency model.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holds: Option<&'static str>,
     /// A stronger model that holds on the keys whose values are distinct, and is undecided on the others.
     #[serde(skip)]
     pub undecided: Option<&'static str>,
+    /// True if the history was checked against weaker models, since only stale reads fail.
     #[serde(skip)]
     pub has_tried_models: bool,
     /// True if the examples are convincing without the checker's own drawing, which is then shown
@@ -35,7 +37,8 @@ pub struct Anomalies {
 #[derive(Clone, Debug, Serialize)]
 pub struct Counterexample {
     pub kind: FailureKind,
-    /// The number of keys with this kind of anomaly, if keys are classified.
+    /// The number of keys with this kind of anomaly. `None` if the example is the checker's own,
+    /// and the diagnosis could not sort the keys by kind.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<usize>,
     pub says: String,
@@ -51,6 +54,7 @@ impl Anomalies {
         // Stale reads are the mildest kinds, so it is enough to look at the worst example.
         let worst = self.examples.first().map(|it| &it.kind);
         self.are_complete
+            // An example without a count of keys says nothing about the other keys.
             && self.examples.iter().all(|it| it.keys.is_some())
             && matches!(
                 worst,

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tribunal_adapter::Completion;
 
-/// The name of the fact that holds a fault's longest outage, in milliseconds.
+/// The name under which a fault's evidence holds its longest outage, in milliseconds.
 pub const OUTAGE: &str = "longest_without_ok_ms";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,9 +27,10 @@ impl OpCounts {
     }
 }
 
-/// Returns a remark for a valid verdict if fewer than one in ten operations took effect. Even a
-/// cluster of five in which only the leader serves has twice as many. `when` is empty, or begins
-/// with a space.
+/// Returns a remark for a valid verdict if fewer than one in ten operations took effect. Even in a
+/// cluster of five in which only the leader serves, two in ten do.
+///
+/// `when` names the period that was counted. It is empty, or begins with a space.
 pub fn describe_few_effects(ok: u64, all: u64, when: &str) -> Option<String> {
     if 10 * ok.max(1) >= all {
         return None;
@@ -64,6 +65,7 @@ pub struct Availability {
     pub during: String,
     #[serde(flatten)]
     pub counts: OpCounts,
-    /// The successful share of the operations that a healthy system would not refuse.
+    /// The successful share of the operations that a healthy system would not refuse. A cas that
+    /// finds another value is an example of such a refusal. `None` if no operation is left.
     pub availability: Option<f64>,
 }

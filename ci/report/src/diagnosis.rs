@@ -68,10 +68,11 @@ const NO_ORDER: &str = "No order explains";
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     pub names: ClientNames<'a>,
-    /// The meaning of a read of nil, if it differs from the one in the header.
+    /// The meaning of a read of nil, if it differs from the one in the history's header.
     pub nil: Option<Nil>,
     pub roles: Roles<'a>,
-    /// True if the last reads are final, whatever the times say.
+    /// True if the last reads show the final state. Otherwise a read does so only if it comes
+    /// `CATCH_UP_TIME` after the last write and the last fault.
     pub ends_at_rest: bool,
     /// Set if the history is an excerpt.
     pub scope: Option<&'a Scope>,
@@ -85,6 +86,7 @@ impl Context<'_> {
         scope: None,
         roles: Roles {
             leaders: &[],
+            // The roles that nodes reported when they were asked.
             probed: &[],
             services: &[],
         },
@@ -109,6 +111,7 @@ pub fn diagnose(
 ) -> Option<Diagnosis> {
     let proof = judged.proof()?;
     let scene = Scene::new(history, context);
+    // An excerpt of a long history may lack some of the failing keys.
     let mut failing_keys = judged.broken.clone();
     failing_keys.retain(|key| scene.examines_key(key));
 
@@ -190,6 +193,7 @@ fn explain(
         return with_sentence(finding.anomaly.clone(), sentences::describe(scene, finding));
     }
 
+    // The specification has a model if the user wrote one. Built-in objects have none.
     let certain = match witness.spec.model() {
         Some(_) => wrong_answer::explain(scene.history, witness, failing_keys),
         None if witness.spec.name() == etcd_robustness::WORKLOAD => objects::explain_etcd(witness),

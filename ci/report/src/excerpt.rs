@@ -39,7 +39,8 @@ pub struct Scope {
     pub(crate) keys: BTreeSet<Value>,
     /// The number of failing or suspect keys for which there was no room.
     pub(crate) other_keys: usize,
-    /// The invocations of the background on the key of the counterexample.
+    /// The indexes of the events that invoke the background operations on the key of the
+    /// counterexample.
     pub(crate) background: BTreeSet<u64>,
     /// The numbers of operations on that key that were left out, before its violation and after it.
     pub missing_before: usize,

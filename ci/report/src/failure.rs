@@ -18,14 +18,16 @@ pub struct Failure {
     pub text: String,
 }
 
-/// The time in which a run waited in vain. Every violation states it, because a violation that
-/// rests on a deadline proves nothing if the host withheld that time.
+/// The time in which a run waited in vain, such as for the cluster to serve. Every violation states
+/// it, because a violation that rests on a deadline proves nothing if the host was overloaded then.
 #[derive(Clone, Debug, Default)]
 pub enum Waited {
     /// More time would have changed nothing, as with a wrong response.
     #[default]
     Never,
+    /// During this one phase.
     During(Phase),
+    /// During all of these phases.
     Through(RangeInclusive<Phase>),
     /// Between these times of the history.
     Between(Range<Duration>),
@@ -86,10 +88,14 @@ pub enum FailureKind {
     NoSuccessUnderFaults,
     LongDowntime,
     UnexplainedOutage,
+    /// A node answered only with errors.
     NodeOnlyFails,
+    /// No execution of the user's test commands that met a fault has a result.
     NoTestUnderFaults,
     NoTestAfterHeal,
+    /// The user's test commands may fail on data that their earlier executions left behind.
     SuiteLeftover,
+    /// The load by itself may stop the system, without any fault.
     OwnLoad,
     NoContact,
     UnreadOutput,

@@ -7,8 +7,9 @@ use tribunal_histories::faults::FaultSpan;
 use tribunal_nemesis::report::{MOMENT, ROLLING};
 use tribunal_nemesis::{Cut, FaultKind, FaultReport, ServiceEdge, Shape, parse_node};
 
-/// The name of the fact that lists the links between nodes on which a fault on an edge had an
-/// effect.
+/// The name under which the evidence of a fault on an edge lists the links on which it had an
+/// effect. An *edge* is all connections from one service to another, and a *link* those between two
+/// of their nodes.
 const LINKS: &str = "links";
 
 /// The most losses that a fault names. It gets one line of a counterexample, and its evidence lists
@@ -51,11 +52,15 @@ impl FaultOutline {
         }
     }
 
+    /// Builds the outline from a fault in a history. `first` and `last` are the events that began
+    /// and ended it.
     pub fn of_span(fault: &FaultSpan<'_>) -> FaultOutline {
         let shape = fault.first.field("shape");
+        // The words are the shape, if there is one, followed by the targets.
         let words = fault.words.iter().skip(usize::from(shape.is_some()));
         let mut targets: Vec<String> = words.map(|word| word.to_text()).collect();
-        // Other tools' faults have values of any form, so keep only the names of nodes.
+        // Only Tribunal's own events have the id in `fault`. Other tools' faults have values of any
+        // form, so keep only the names of nodes.
         if fault.first.fault.is_none() {
             targets.retain(|word| parse_node(word).is_some());
         }
@@ -209,6 +214,7 @@ fn state_under(kind: FaultKind) -> Option<&'static str> {
         FaultKind::DiskError => "on a failing disk",
         FaultKind::Damage => "restarted with a damaged file",
         FaultKind::Clock => "given a wrong time",
+        // Faults that silence a node have their own word, such as `paused`.
         other => return other.silent_state(),
     })
 }

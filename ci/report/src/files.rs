@@ -32,7 +32,7 @@ pub const JOURNAL: &str = "messages.jsonl";
 /// The folder with the output of the user's tests.
 pub const TESTS: &str = "tests";
 
-/// The path that a run has followed, if it had no campaign.
+/// The path from the model checker that real processes have followed, if the run had no campaign.
 pub const PATH: &str = "path.json";
 
 /// The folder with the programs of a workload of the user's own, and the file in it with their

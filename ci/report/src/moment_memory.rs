@@ -75,7 +75,8 @@ pub struct Tries {
     pub first_after_seconds: f64,
 }
 
-/// A lead that has shown a new moment, with the moments that it is repeated for.
+/// A lead that has shown a new moment. Later runs repeat the lead, and inject faults at its
+/// `targets`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Situation {
     pub lead: MomentLead,
@@ -86,11 +87,11 @@ pub struct Situation {
 pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
-    /// True if no earlier situation had this moment. Otherwise it is a usual call in an unusual
-    /// place.
+    /// True if no earlier situation had this moment. Otherwise it is a common call that came while
+    /// the node did something new, such as a write while it received a snapshot.
     pub is_own: bool,
-    /// The new call that this moment has followed. Only occurrences after that call are targets,
-    /// and they count as equally rare.
+    /// The call that was new in this situation, and that this moment has followed. Only occurrences
+    /// after that call are targets, and they count as just as rare as that call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
     /// The number of faults of each kind that came at the moment in this situation.
@@ -245,6 +246,7 @@ impl MomentMemory {
     /// Returns the number of occasions of the rarest moment that a situation is still needed for.
     fn fewest_occasions_left(&self, situation: &Situation) -> u64 {
         let is_left = |it: &&MomentTarget| {
+            // A target is exhausted once every kind of fault has been tried at it.
             let is_exhausted = !it.tried.is_empty() && it.tried.len() >= self.faults.len();
             it.is_own && it.is_reliable() && !is_exhausted
         };

@@ -40,14 +40,14 @@ pub struct MomentSummary {
     pub tried_pairs: usize,
     /// For each period of the time, the number of pairs that were first tried in it.
     pub new_pairs: Vec<u64>,
-    /// The moments at which faults can be targeted, the rarest first.
+    /// The moments at which faults can be targeted: those on files first, and then the rarest.
     pub rows: Vec<MomentRow>,
 }
 
 #[derive(Serialize)]
 pub struct MomentRow {
     pub moment: String,
-    /// The lead of the moment, in words.
+    /// The load and the faults that led to the moment, in words.
     pub after: String,
     pub count: u64,
     /// For each kind of fault, the number of times that it came at the moment.
@@ -162,6 +162,8 @@ impl MomentSummary {
 /// Returns the moments that have a known lead: those on files first, and then the rarest.
 fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
     let mut leads: BTreeMap<&Moment, &MomentLead> = BTreeMap::new();
+    // A situation is a lead with the moments that followed it. Its own moments are those that it
+    // showed first.
     for situation in &memory.situations {
         for target in situation.targets.iter().filter(|it| it.is_own) {
             leads.entry(&target.moment).or_insert(&situation.lead);
@@ -170,6 +172,7 @@ fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
 
     let records = memory.moments().iter().filter(|it| it.can_be_aimed_at());
     let mut records = Vec::from_iter(records.filter_map(|it| Some((it, *leads.get(&it.moment)?))));
+    // `occasions` counts the faults and runs that led to a moment, and `count` all its occurrences.
     records.sort_by_key(|(it, _)| (!it.moment.is_on_file(), it.occasions, it.count));
     records
 }

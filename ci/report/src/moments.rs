@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use tribunal_nemesis::{FaultKind, FileAction, Node};
 use tribunal_terminal::units::Time;
 
-/// The shortest outage that counts as long. Random faults are seldom this long, and the last outage
-/// of a first exploration is longer.
+/// The shortest outage that counts as long. Random faults are seldom this long. The longest outage
+/// with which a soak begins to explore is longer, so that one counts.
 pub const LONG_OUTAGE_SECONDS: u16 = 10;
 
 /// A kind of call on a kind of file, or a kind of log line.
@@ -22,7 +22,8 @@ pub struct Moment {
     /// The operation on a file, or `None` for a log line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<FileAction>,
-    /// The `file` of a fault that is targeted at the moment, or the `log` in its `after`.
+    /// The pattern of the file names, or of the log line. A fault that is targeted at the moment
+    /// has it in its field `file`, or as the `log` in its trigger `after`.
     pub pattern: String,
 }
 
@@ -41,7 +42,8 @@ pub struct MomentLead {
     /// The outage that led to the moments. Without one, the load by itself did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// The targeted fault in whose recovery the moments came.
+    /// The targeted fault in whose recovery the moments came. A run must inject it first, before
+    /// any fault at these moments.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<Aim>,
 }
@@ -51,7 +53,8 @@ pub struct MomentLead {
 pub struct LoadChoice {
     pub workload: String,
     pub sizes: String,
-    /// Values from `[vary]`, such as `snapshot-count=1000`.
+    /// Values from the manifest's table `[vary]`, which lists the settings that a soak may change,
+    /// such as `snapshot-count=1000`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub settings: Vec<String>,
 }
@@ -73,7 +76,7 @@ pub struct Outage {
 /// The file operations of the nodes in a run. All times count from the beginning of its history.
 #[derive(Clone, Debug, Default)]
 pub struct NodeActivity {
-    /// The time in which faults can come, with their heal.
+    /// The time of the load, in which faults can come. It includes their heal.
     pub load: Range<Duration>,
     pub calls: Vec<NodeCalls>,
 }

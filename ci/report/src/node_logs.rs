@@ -1,7 +1,8 @@
 //! Reads the logs in the folder of a run, with a time for each line.
 //!
-//! The time comes from the index that the run has kept. A log without one, from another host or an
-//! earlier version, has only the times that its lines state.
+//! The time comes from the index that the run has kept, which says how large each log was at which
+//! time. A log without one, from another host or an earlier version, has only the times that its
+//! lines state.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
@@ -72,10 +73,11 @@ impl NodeFolder {
         self.path.ends_with(&self.name)
     }
 
-    /// Reads the node's logs. Of a huge log, reads the `wanted` times, the first of them most
-    /// fully, or else the end.
+    /// Reads the node's logs. Of a huge log, reads only the `wanted` times, and gives the first of
+    /// them the most room. Without such times, reads its end.
     pub fn read_log(&self, began_unix_ms: u64, wanted: &[Range<LogTime>]) -> NodeLog {
         let mut index = log_index::read(&self.path);
+        // Read the node's output even if the index does not list it.
         index.entry(OUTPUT.into()).or_default();
         let room = BYTES_MAX / index.len() as u64;
 
@@ -98,6 +100,7 @@ impl NodeFolder {
 
 struct LogFile<'a> {
     path: PathBuf,
+    /// The size of the file at each time, from the index.
     growth: &'a LogGrowth,
     began_unix_ms: u64,
 }

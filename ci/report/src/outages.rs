@@ -17,7 +17,8 @@ pub struct OutageLog {
     ended: Vec<(Duration, Duration)>,
     /// The time of the last failure, if no operation took effect since.
     last_failure: Option<Duration>,
-    /// The long gaps between two successes, even those in which no client is known to have asked.
+    /// The long gaps between two successes. Unlike `ended`, they include those in which no client
+    /// is known to have asked. `record_wait` may show later that one did.
     gaps: Vec<(Duration, Duration)>,
 }
 
@@ -56,9 +57,11 @@ impl OutageLog {
         self.asked_since = Some(self.asked_since.map_or(invoked, |since| since.min(invoked)));
     }
 
-    /// Records that an operation has been open until now. An operation that hangs at a deposed
-    /// leader often ends only after the outage that it has met. This changes only
-    /// [`Self::longest`].
+    /// Records that an operation has been open until now. Its client was waiting during every gap
+    /// since `invoked`, so those gaps were outages.
+    ///
+    /// That may only become known now: an operation that hangs at a deposed leader often ends long
+    /// after the outage. This changes only [`Self::longest`].
     pub fn record_wait(&mut self, invoked: Duration) {
         let latest_first = self.gaps.iter().rev();
         for &(since, until) in latest_first.take_while(|(_, until)| invoked < *until) {
@@ -71,6 +74,7 @@ impl OutageLog {
     /// towards it.
     pub fn end_at_last_failure(&mut self) {
         if let Some(at) = self.last_failure {
+            // Only a success ends an outage, so record one at that time.
             self.record_ok(at, at);
         }
         self.asked_since = None;

@@ -15,7 +15,9 @@ pub enum Phase {
     /// A few nodes stay broken, and the others must serve.
     #[serde(rename = "without some")]
     MinorityDown,
+    /// All faults are removed.
     Heal,
+    /// The run waits until the healed cluster serves again.
     #[serde(rename = "quiet")]
     Recovery,
     /// Replicas that may differ for a while must come to agree.
@@ -25,6 +27,7 @@ pub enum Phase {
     /// The user's tests that run after the heal.
     #[serde(rename = "last tests")]
     LastTests,
+    /// The states that the replicas print with the `digest` command are compared.
     Digests,
     Stop,
     Check,

@@ -1,5 +1,6 @@
 //! Finds the kinds of log line that may explain a violation: rare ones, from the right seconds, and
-//! from as many nodes as possible.
+//! from as many nodes as possible. Lines are of the same *kind* if they differ only in numbers and
+//! ids.
 
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{BuildHasher, RandomState};
@@ -26,7 +27,8 @@ const TEXT_LENGTH_MAX: usize = 300;
 pub struct LogSearch<'a> {
     pub began_unix_ms: u64,
     pub window: Range<LogTime>,
-    /// Lines from these times come first.
+    /// The times around the operations of the counterexample and the likeliest fault. Lines from
+    /// these times come before the others in `window`.
     pub close_times: &'a [Range<LogTime>],
 }
 
@@ -93,8 +95,8 @@ impl KindTally {
             }
         }
 
-        // Put close lines and complaints first, so that the limit drops no line that would rank
-        // high.
+        // Put close lines first, and lines with words such as `error`, so that the limit drops no
+        // line that would rank high.
         if found.len() > CANDIDATES_MAX {
             found.sort_by_cached_key(|(is_close, _, _, text)| (!is_close, !is_complaint(text)));
         }

@@ -30,6 +30,7 @@ pub struct Step {
     pub node: Option<String>,
     pub role: Option<String>,
     pub text: String,
+    /// The place of the step in the history's file.
     #[serde(flatten)]
     pub origin: Option<Origin>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,6 +119,7 @@ struct Layout {
 
 impl Layout {
     fn of(steps: &[&Step]) -> Layout {
+        // If the original file spells out its times, show those instead of seconds.
         let are_spelled = steps
             .iter()
             .flat_map(|it| &it.origin)

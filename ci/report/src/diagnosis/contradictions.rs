@@ -9,6 +9,8 @@ use crate::witness::{Dependency, Link, WitnessFields};
 
 /// Explains operations that contradict each other. `why` is the checker's own sentence.
 pub fn explain_anomaly(witness: &WitnessFields, why: &str) -> Failure {
+    // A checker names either the anomaly, or the property that is violated. `pattern` says how that
+    // property is violated.
     let name = witness.anomaly.as_ref().or(witness.property.as_ref());
     let name = name.map_or("", String::as_str);
     if !witness.links.is_empty() {
@@ -22,6 +24,7 @@ pub fn explain_anomaly(witness: &WitnessFields, why: &str) -> Failure {
             with_sentence(anomaly, sentence)
         }
         (None, Some(pattern), _) => {
+            // The history lacks the property with this name.
             let anomaly = Anomaly::Lacks(name.to_owned());
             let sentence = format!("{anomaly} ({pattern}): {why}.");
             with_sentence(anomaly, sentence)
@@ -48,7 +51,8 @@ fn classify_cycle(links: &[Link]) -> Option<(Anomaly, &'static str)> {
     use Dependency::{ReadWrite, RealTime, Session, WriteRead, WriteWrite};
 
     let mut kinds: Vec<Dependency> = links.iter().map(|link| link.kind).collect();
-    // A cycle can be listed from any edge, and the patterns below begin with a read-write edge.
+    // A cycle can be listed from any edge, and the patterns below begin with a read-write edge. In
+    // those patterns, at least every second edge is one, so a single rotation is enough.
     if kinds.first() != Some(&ReadWrite) {
         kinds.rotate_left(1);
     }

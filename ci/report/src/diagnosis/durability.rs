@@ -32,13 +32,16 @@ fn find_losses<'a>(scene: &'a Scene<'_>) -> Vec<Finding<'a>> {
     let keys = BTreeSet::from_iter(scene.operations.iter().map(|it| it.key.as_ref()));
     let first_seen = first_seen(scene);
 
+    // Begin with the acknowledged writes that every node lacks in the end.
     let mut findings = kinds::find_lasting_lacks(scene, &keys);
     findings.retain(|finding| {
+        // `write` is the write that the read has missed.
         let Cause::Missed(write, _) = finding.cause else {
             return false;
         };
         let (write, old) = (write.operation, finding.read.value);
         let seen = first_seen.get(&(write.process, write.key.as_ref(), old));
+        // `is_plain` means that the old value has only one possible source.
         finding.is_plain
             && (*old == scene.history.header.initial || seen.is_some_and(|at| *at <= write.invoked))
     });
@@ -52,6 +55,7 @@ fn first_seen<'a>(scene: &'a Scene<'_>) -> BTreeMap<(u64, Option<&'a Value>, &'a
         let values = match (&operation.outcome, &operation.argument) {
             (Outcome::Fail | Outcome::Info | Outcome::Ok(Value::Bool(false)), _) => continue,
             (_, Value::List(pair)) if operation.f == "cas" => pair.as_slice(),
+            // A read has no argument, so take its response. For a write, take its argument.
             (Outcome::Ok(value), Value::Null) | (_, value) => std::slice::from_ref(value),
         };
         for value in values {

@@ -1,4 +1,7 @@
-//! Chooses the example of each kind of anomaly.
+//! Chooses the example of each kind of anomaly, for `diagnose`.
+//!
+//! A [`Finding`] is one occurrence of an anomaly. A [`Scene`] is the history, indexed with its
+//! faults and roles. A [`Trail`] is the time in which the cause of an anomaly is looked for.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +61,7 @@ pub fn of_findings(scene: &Scene<'_>, findings: &[Finding<'_>]) -> Option<Diagno
         headline: examples[0].kind.clone().because(&examples[0].says),
         anomalies: Anomalies {
             examples,
+            // These examples are convincing without the checker's own drawing.
             are_complete: true,
             ..Anomalies::default()
         },
@@ -92,6 +96,7 @@ fn select<'f, 'a>(findings: &'f [Finding<'a>], anomaly: &Anomaly) -> Vec<&'f Fin
 fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
     let read = finding.read.operation;
     let (write, is_open_ended) = match finding.cause {
+        // The example is open-ended if no later read shows whether the write survived.
         Cause::Missed(write, fate) => (write.operation, fate == Fate::Unseen),
         Cause::FailedWrite(write) => (write, false),
         _ => (read, false),
@@ -104,6 +109,7 @@ fn obscurity(scene: &Scene<'_>, finding: &Finding<'_>) -> impl Ord + use<> {
         // missing sync.
         kinds.contains(&Some(FaultKind::PowerLoss)),
         is_open_ended,
+        // The value that was read has several possible sources.
         !finding.is_plain,
         read.invoked,
     )
@@ -139,6 +145,8 @@ fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -
 /// Returns the trail of a finding, from the write that was missed until the wrong read.
 fn trail_of(scene: &Scene<'_>, finding: &Finding<'_>) -> Option<Trail> {
     let since = match finding.cause {
+        // A write that was applied twice began before the missed one, so its trail keeps all
+        // evidence.
         Cause::Missed(write, _) if finding.anomaly != Anomaly::AppliedTwice => {
             write.operation.invoked
         }
@@ -199,8 +207,10 @@ pub fn of_proof(
             let trail = Trail::of_key(scene.history, witness, failing_keys);
             wrong_operation = witness.refuted.as_ref().map(|it| it.invoked);
 
-            // If background work is missing, the evidence is a final read. That points to no cause,
-            // so it needs no steps.
+            // A read may stay wrong because work in the background, such as the update of a cache,
+            // was never done. The evidence is then a final read, which points to no cause and needs
+            // no steps. An imported history gets them anyway, since they give the lines in its
+            // file.
             let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
             if !is_in_background || scene.history.is_imported() {
                 example.steps = steps_of_order(scene, witness, trail.as_ref());
@@ -233,6 +243,8 @@ pub fn of_proof(
                 number_transactions(&mut example.steps, &invoked);
             } else {
                 let has_nodes = example.steps.iter().any(|it| it.node.is_some());
+                // The checker's drawing replaces the steps if they add no nodes, or would show only
+                // a part of the operations.
                 anomalies.are_steps_drawn = !has_nodes || operations.len() > OPERATIONS_MAX;
             }
             trail
@@ -270,6 +282,8 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
                 None if witness.optional.len() <= OPERATIONS_MAX => proof.extend(optional),
                 None => context.extend(optional),
             }
+            // The checker leaves `needed` empty if the operations were too many, or it reached a
+            // limit.
             if witness.needed.is_empty() {
                 context.extend(witness.steps.iter().filter_map(|it| find(&it.operation)));
             }
@@ -290,6 +304,7 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
 /// Shortens the reads of an example to the elements that the proof needs. A read may return
 /// thousands.
 fn narrow_reads(example: &mut Counterexample, witness: &Witness) {
+    // `part` is set if the checker refuted a single element by itself.
     let elements = Vec::from_iter(witness.elements.iter().chain(&witness.part));
     let mut has_reads = false;
     for read in witness

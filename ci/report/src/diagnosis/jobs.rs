@@ -1,5 +1,5 @@
-//! Names the faults that a lost, stalled or repeated job has met. The read that proves it comes much
-//! later, and points to no cause.
+//! Names the faults that a lost, stalled or repeated job has met, in a workload that submits jobs
+//! to a job queue. The read that proves it comes much later, and points to no cause.
 
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
         return;
     };
 
+    // The job has had its turn once a later job has run.
     let turn = time_until_turn(scene.history, submit);
     let faults = TimedFault::all_of_history(scene.history);
     let earlier = faults.iter().filter(|it| it.time.start <= turn.end);
@@ -51,12 +52,14 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
         joined(named.iter().map(|it| describe(it)), ", and ")
     );
     let until = turn.end.min(last.time.end).max(turn.start);
+    // The trail is the time in which the report looks for the cause.
     let trail = Trail::before(
         Duration::from_nanos(turn.start.min(first.time.end))..Duration::from_nanos(until),
     );
 
     let example = &mut diagnosis.anomalies.examples[0];
     example.says.clone_from(&diagnosis.headline.text);
+    // The steps now include faults, which the checker's drawing lacks.
     diagnosis.anomalies.are_steps_drawn = false;
     example.steps = timeline::steps(scene, &operations, Some(&trail));
     diagnosis.trail = Some(trail);
@@ -69,6 +72,7 @@ fn time_until_turn(history: &History, submit: &Operation) -> Span {
         let has_run = matches!(&read.outcome, Outcome::Ok(answer) if count_runs(answer) > Some(0));
         read.f == RUNS
             && has_run
+            // Jobs are numbered in the order of their submission.
             && read.argument > submit.argument
             && Some(read.invoked) > submit.completed
     });

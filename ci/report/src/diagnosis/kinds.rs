@@ -28,10 +28,15 @@ pub struct Finding<'a> {
 /// A reason why an operation may have found an old value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Suspect {
+    /// The replica was behind.
     Lag,
+    /// A cas took effect without a correct comparison.
     IgnoredCondition,
+    /// The newer write was lost.
     Loss,
+    /// A retry wrote the old value again.
     Repetition,
+    /// A write of the old value took effect although it failed.
     FailedWrite,
 }
 
@@ -56,6 +61,7 @@ pub enum Fate {
     Unseen,
 }
 
+/// Returns the anomalies that the wrong reads of these keys prove. `scene` is the indexed history.
 pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Finding<'a>> {
     let registers = scene.registers(keys);
     let mut findings = Vec::new();
@@ -71,6 +77,7 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
         misses.extend(of_key);
     }
 
+    // The ways in which the store misbehaves on any key may also explain the misses on others.
     let habits = Habits::of(scene, &misses, &findings);
     for miss in &misses {
         findings.extend(miss.classify(scene, &habits));
@@ -105,6 +112,7 @@ fn sort_reads<'r, 'a>(
     for &read in &register.reads {
         let mut add = |anomaly, cause, write: Option<&'a Operation>| {
             let mut suspects = Vec::new();
+            // A successful cas counts as a `Read` of the value that it expected.
             if !is_read(read.operation) && anomaly == Anomaly::FailedWrite {
                 suspects = vec![Suspect::IgnoredCondition, Suspect::FailedWrite];
             }
@@ -168,6 +176,7 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
 
     let mut last_reads = last_by_node(scene, &register.reads);
     last_reads.retain(|read| {
+        // Keep the reads that came long enough after the last write, and after any fault.
         scene.has_rested(read.operation, written) && !scene.may_be_under_fault(read.operation)
     });
     let newest = *last_reads.last()?;
@@ -191,6 +200,8 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
             && it.operation.invoked > end_of(last_write.operation)
             && end_of(it.operation) < began
     });
+    // So report no divergence if `other` was right, `newest` is wrong, its value had not been read
+    // before, and the store may still have been changing.
     if register.refute(&other).is_none()
         && !was_wrong_before
         && !scene.ends_at_rest

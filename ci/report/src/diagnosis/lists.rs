@@ -33,8 +33,9 @@ struct WrongAppend<'a> {
     read: &'a Operation,
 }
 
-/// Adds examples of lost and doubled appends. They replace the checker's headline if that says no
-/// more than they do.
+/// Adds examples of lost and doubled appends. They replace the *headline*, the sentence about the
+/// worst anomaly, if that says no more than they do. The *trail*, the time in which its cause is
+/// looked for, is replaced with it. `scene` is the indexed history.
 pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
     let mut lists = collect(scene);
     lists.retain(|key, _| scene.examines_key(key));
@@ -65,6 +66,7 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
         diagnosis.headline = worst.kind.clone().because(&worst.says);
         diagnosis.trail = trails.into_iter().next();
         diagnosis.anomalies.examples.clear();
+        // These examples are convincing without the checker's drawing of its cycle.
         diagnosis.anomalies.are_complete = true;
     }
     diagnosis.anomalies.examples.extend(examples);
@@ -110,6 +112,7 @@ impl<'a> List<'a> {
         let appends_of_present = present
             .iter()
             .filter_map(|it| self.appends.get(it)?.first());
+        // A transaction always sees its own append, so that does not show that its read is current.
         let newest = appends_of_present
             .filter(|it| it.invoked != last_read.invoked)
             .map(|it| it.invoked)
@@ -118,8 +121,9 @@ impl<'a> List<'a> {
         let read_time = scene.time_of(last_read);
         let is_final = read_time.start > scene.last_write
             && scene.faults_during(read_time.clone()).next().is_none();
-        // The last read must be known to be current: it comes from the only server after a rest, or
-        // it has an element that was appended later.
+        // The last read must be known to be current. It is if it has an element that was appended
+        // later. It also is if it came `CATCH_UP_TIME` after the append, and no other server could
+        // be ahead.
         let (element, appends) = self.appends.iter().find(|(element, appends)| {
             let append = appends[0];
             let has_rested = is_final

@@ -75,7 +75,11 @@ pub struct Habits {
 }
 
 impl Habits {
+    /// Collects the habits from all misses, and from the findings about `others`: wrong reads that
+    /// are no misses.
     pub fn of(scene: &Scene<'_>, misses: &[Miss<'_, '_>], others: &[Finding<'_>]) -> Habits {
+        // A write that came back shows a stale read, unless a retry of the old write explains why
+        // it first went missing.
         let mut survived = misses
             .iter()
             .filter(|it| it.survival().is_some() && !it.may_be_repetition(&it.reads[0]));
@@ -111,12 +115,14 @@ impl<'a> Miss<'_, 'a> {
     /// Returns the anomalies that this miss proves, at most one of each kind.
     pub fn classify(&self, scene: &Scene<'_>, habits: &Habits) -> Vec<Finding<'a>> {
         if habits.has_only_repetitions && self.looks_like_repetition(scene) {
+            // The fate says what became of the missed write. `Unseen` means that no read returned
+            // it again.
             return vec![self.finding(Anomaly::AppliedTwice, self.reads[0], Fate::Unseen)];
         }
 
         let mut findings = Vec::from_iter(self.find_loss(scene, habits));
         // Choose the reads that count as merely stale. With a loss, only those before the last
-        // sighting do.
+        // sighting do. The split has these in `.0`, and the later ones in `.1`.
         let (stale, fate) = match self.survival() {
             _ if findings.is_empty() && self.is_gone_in_the_end(scene) => {
                 (self.split_at_last_sighting().1, Fate::GoneInTheEnd)
@@ -196,6 +202,7 @@ impl<'a> Miss<'_, 'a> {
 
         // An earlier read at another node may have been merely stale.
         let shows_loss = |read: &&Read<'a>| !habits.has_stale_reads || is_at_leader(scene, read);
+        // If every read may have been stale, the last is the least likely to be.
         let first = *unexplained
             .clone()
             .find(shows_loss)
@@ -250,6 +257,7 @@ impl<'a> Miss<'_, 'a> {
         }
 
         let written = scene.time_of(self.write.operation).end;
+        // Keep the reads that came long enough after the write, and after any fault.
         let rested = reads
             .iter()
             .filter(|it| scene.has_rested(it.operation, written));
@@ -273,6 +281,7 @@ impl<'a> Miss<'_, 'a> {
             let node = scene.node_of(read.operation).unwrap_or_default();
             is_at_leader(scene, read) || scene.has_shards(node) || scene.has_taken_over(node)
         };
+        // With `ends_at_rest`, the caller knows that the last reads show the final state.
         scene.ends_at_rest
             || last_reads.iter().any(|read| {
                 is_current(read) && self.age_at(scene, read) > LAG_FACTOR * habits.longest_lag
@@ -302,6 +311,7 @@ impl<'a> Miss<'_, 'a> {
             has_gone_back,
             habits.has_misses_everywhere,
         ];
+        // These signs apply only to a write that was replaced later.
         if signs.iter().filter(|it| **it).count() > 1 && !self.is_of_last_write() {
             return true;
         }
@@ -411,6 +421,7 @@ impl<'a> Miss<'_, 'a> {
             read,
             cause: Cause::Missed(self.write, fate),
             evidence,
+            // A plain finding is one whose value has a single possible source.
             is_plain: self.register.has_one_source(&read),
             suspects: Vec::new(),
         }

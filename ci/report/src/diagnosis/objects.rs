@@ -63,6 +63,7 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
             && it.outcome != Outcome::Fail
     };
     let (f, value) = (&refuted.f, brief(answer));
+    // A failed write of the value is an earlier source, so the value is then not from the future.
     let is_unwritten = witness.never_written && witness.failed_writer.is_none();
     if is_unwritten && let Some(later) = all.iter().find(is_later) {
         return Some(with_details(
@@ -90,6 +91,7 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
                 |it: &&&Operation| it.outcome == refuted.outcome && !it.f.starts_with("peek");
             let may_be_put =
                 |it: &&&Operation| it.argument == *answer && !matches!(it.outcome, Outcome::Fail);
+            // An operation that takes a value out has no argument.
             let taken = on_key
                 .iter()
                 .filter(is_taken)
@@ -201,7 +203,7 @@ fn is_acquired(operation: &Operation) -> bool {
 }
 
 /// Returns the process that held a lock while `second` acquired it, and had not begun to release
-/// it.
+/// it. `last` is the index of the event at which the violation is complete.
 fn lock_holder(
     on_key: &[&Operation],
     second: &Operation,

@@ -1,5 +1,5 @@
 //! Indexes the operations on one register, to find the writes from which each read can have its
-//! value.
+//! value. `kinds` and `misses` use this to say why a read is wrong.
 //!
 //! This needs no search. A read is stale if every write of its value had taken effect before another
 //! write began, and that one took effect before the read began.
@@ -20,13 +20,15 @@ pub struct Register<'a> {
     pub writes: Vec<Write<'a>>,
     /// The reads, in the order of their invocations. A successful cas is both a read and a write.
     pub reads: Vec<Read<'a>>,
-    /// The failed writes of each value. Each entry has an invocation, and the last write to end
-    /// among those that had begun by then.
+    /// The failed writes of each value, in the order of their invocations. Each entry has the index
+    /// of one invocation. With it comes the write that ended last among those that had begun by
+    /// then, since that one is the likeliest source of a later read.
     failed_writes: BTreeMap<&'a Value, Vec<(u64, &'a Operation)>>,
     /// The writes of each value. For any event, gives the last to take effect among those that had
     /// begun by then.
     sources: BTreeMap<&'a Value, RunningMax>,
-    /// Like `sources`, but gives the write whose request stayed open longest.
+    /// Like `sources`, but gives the write whose request stayed open longest. A request is open
+    /// until it is acknowledged, and until then a retry may apply it again.
     requests: BTreeMap<&'a Value, RunningMax>,
     /// For any event, gives the last write to begin among those that had taken effect by then.
     /// `acknowledged` does the same for acknowledged writes.
@@ -54,8 +56,8 @@ pub enum Misread<'a> {
     Unwritten,
     Failed(&'a Operation),
     Future(&'a Operation),
-    /// The read has missed the write at this position. If it missed any acknowledged write, this is
-    /// one.
+    /// The read has missed the write at this position in `writes`. An acknowledged write is
+    /// preferred.
     Stale(usize),
 }
 
@@ -111,6 +113,8 @@ impl Write<'_> {
 impl<'a> Register<'a> {
     /// Indexes the operations. Returns `None` if one of them, such as an append, does not name the
     /// value that it leaves.
+    ///
+    /// `nil` says what a read of nil means. Reads for which `is_examined` is false are left out.
     pub fn new(
         operations: &[&'a Operation],
         initial: &'a Value,
@@ -212,7 +216,7 @@ impl<'a> Register<'a> {
     /// Uses reads to show that writes took effect earlier than their ends. Only a read with one
     /// possible source counts.
     fn date_writes_by_reads(&mut self) {
-        // A cas may have ignored its condition, so it proves no time.
+        // A faulty store may let a cas succeed without comparing, so a cas proves no time.
         for read in self.reads.iter().filter(|it| is_read(it.operation)) {
             if self.has_one_source(read)
                 && let Some(position) = self.source_position(read)

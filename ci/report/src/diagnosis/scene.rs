@@ -33,7 +33,11 @@ pub struct Scene<'a> {
     last_writes: BTreeMap<&'a str, u64>,
     /// The time at which the last operation other than a read ended.
     pub last_write: u64,
+    /// True if the last reads show the final state, however soon they came after a write or a
+    /// fault.
     pub ends_at_rest: bool,
+    /// The part that may be examined, if the history is an excerpt. Its *background* operations are
+    /// only context, and are never reported as wrong.
     pub scope: Option<&'a Scope>,
     nil: Nil,
     roles: Roles<'a>,
@@ -91,7 +95,8 @@ impl<'a> Scene<'a> {
             return;
         };
         if let Outcome::Ok(_) = operation.outcome {
-            // A node that has redirected its client does not serve.
+            // A node that has redirected its client does not serve. Without a redirect, `asked` is
+            // `node`, which is marked as serving again below.
             if let Some(asked) = self
                 .event(operation.invoked)
                 .and_then(|it| it.node.as_deref())
@@ -174,10 +179,11 @@ impl<'a> Scene<'a> {
         retired.all(|(other, _)| self.last_writes.get(node) > self.last_successes.get(other))
     }
 
-    /// Returns whether a fault of another tool may be in place during a read. Only the names of
-    /// such faults say when they end, so the read must follow all of them, and the last one must
-    /// have an end.
+    /// Returns whether a fault of another tool may be in place during a read. The end of such a
+    /// fault can only be guessed from the names of its events. So the read must follow all of them,
+    /// and the last one must have an end.
     pub fn may_be_under_fault(&self, read: &Operation) -> bool {
+        // Only Tribunal's own faults have an id.
         let Some(last) = self.faults.last().filter(|it| it.id.is_none()) else {
             return false;
         };

@@ -23,6 +23,8 @@ const PATTERN_MIN: usize = 4;
 /// thousands of them.
 const CRASHES_COUNTED: usize = 100;
 
+/// Returns the sentence about a finding, which is one occurrence of an anomaly. `scene` is the
+/// indexed history.
 pub fn describe(scene: &Scene<'_>, finding: &Finding<'_>) -> String {
     let read = finding.read.operation;
     let key = name_key(read.key.as_ref());
@@ -77,6 +79,7 @@ fn describe_suspects(finding: &Finding<'_>) -> String {
         Suspect::Repetition => format!("a retry that wrote {value} again"),
         Suspect::FailedWrite => format!("a write of {value} that only seemed to fail"),
     }));
+    // A finding has either no suspects, or at least two.
     match causes.pop() {
         Some(last) => format!(" The cause may be {}, or {last}.", causes.join(", ")),
         None => String::new(),
@@ -193,6 +196,7 @@ fn describe_crashes(scene: &Scene<'_>, times: &[Span]) -> Option<String> {
                 .filter(|it| it.is_crash())
                 .take(CRASHES_COUNTED),
         );
+        // `struck` is the time from which the nodes felt the crash.
         oldest_ns = oldest_ns.max(crashes.first()?.struck.saturating_sub(time.start));
         fewest = fewest.min(crashes.len());
         needs_power_loss &= crashes

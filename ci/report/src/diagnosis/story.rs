@@ -14,6 +14,7 @@ use crate::counterexample::{Landmark, Step};
 use crate::trail::Trail;
 
 /// Returns the steps of a proof against the read `wrong`, together with the story of its register.
+/// `scene` is the indexed history. `trail` is the time whose faults are listed among the steps.
 pub fn steps(
     scene: &Scene<'_>,
     proof: &[&Operation],
@@ -24,7 +25,8 @@ pub fn steps(
     let (mut reads, mut writes): (Vec<_>, Vec<_>) = on_key.partition(|it| is_read(it));
     reads.retain(|it| scene.is_checkable(it));
 
-    // Of two replicas that differ, the later read is not always the wrong one.
+    // If two replicas differ, `wrong` is the later of their reads, which may be the right one. So
+    // take the first read of the proof that is wrong in any order, if there is one.
     let misreads = find_misreads(scene, wrong);
     let is_misread = |read: &Operation| misreads.contains(&read.invoked);
     let in_proof = proof.iter().copied().filter(|it| is_misread(it));

@@ -22,6 +22,8 @@ const LIST_LENGTH_MAX: usize = 60;
 /// The wait during a fault after which an operation has probably met a timeout inside the system.
 const LONG_WAIT_NS: u64 = 1_000_000_000;
 
+/// Returns the steps of these operations. `scene` is the indexed history. `trail` is the time whose
+/// faults are listed among the steps.
 pub fn steps(scene: &Scene<'_>, operations: &[&Operation], trail: Option<&Trail>) -> Vec<Step> {
     steps_with_context(scene, operations, &[], trail)
 }
@@ -107,6 +109,7 @@ fn operation_step(scene: &Scene<'_>, operation: &Operation) -> Step {
 
 /// Finds the place of another tool's fault in the original file, by the times of its records.
 fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
+    // A start of 0 may only mean that the file does not record the fault's beginning.
     if !history.is_imported() || fault.time.start == 0 {
         return None;
     }
@@ -115,7 +118,9 @@ fn fault_origin(history: &History, fault: &TimedFault) -> Option<Origin> {
         history.origin(index, Some(index))
     };
 
+    // `struck` is the time from which the nodes felt the fault.
     let mut origin = origin_at(fault.struck)?;
+    // The record is a single event, whose time may be stored as its end.
     origin.start = origin.start.or(origin.end.take());
     if let Some(end) = origin_at(fault.time.end).filter(|it| it.line != origin.line) {
         origin.end_line = Some(end.line);
@@ -154,6 +159,7 @@ fn describe_operation(scene: &Scene<'_>, operation: &Operation) -> String {
         Outcome::Fail => format!("{call} failed{error}"),
         Outcome::Info => format!("{call}, outcome unknown{error}"),
         Outcome::Ok(_) if f == TXN => call,
+        // These operations on a lock return nothing. For a read, nil is a real response.
         Outcome::Ok(Value::Null) if objects::LEASE.contains(&f.as_str()) && !is_read(operation) => {
             call
         }

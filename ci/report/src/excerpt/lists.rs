@@ -1,5 +1,6 @@
-//! The excerpt of a history of transactions: the transactions of the counterexample, and those on
-//! lists that may have lost or repeated an element.
+//! The excerpt of a long history of transactions, which the diagnosis examines in place of the
+//! whole. It has the transactions of the counterexample, and those on *suspect* lists, which may
+//! have lost or repeated an element.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -15,12 +16,12 @@ use tribunal_histories::transactions::{
 use super::{Excerpt, Scope};
 use crate::witness::WitnessFields;
 
-/// The number of transactions that an excerpt has room for. As events, they take about as long as
-/// the check of a hundred thousand.
+/// The number of transactions that an excerpt has room for. Unpacking them into events takes about
+/// as long as checking a hundred thousand.
 const TRANSACTIONS_MAX: usize = 5_000;
 
-/// The most steps on the first suspect list. It gets more room, since one loss is worth finding. As
-/// events, the reads of a list with this many steps take gigabytes.
+/// The most reads and appends on the first suspect list. It gets more room, since one loss is worth
+/// finding. As events, the reads of a list with this many take gigabytes.
 const FIRST_LIST_MAX: usize = 20_000;
 
 /// The number of further transactions, spread over the history, that show which nodes have served.

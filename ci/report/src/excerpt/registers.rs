@@ -1,4 +1,8 @@
-//! The excerpt of a history of registers: its failing keys, or a part of one that is too long.
+//! The excerpt of a long history of registers, which the diagnosis examines in place of the whole.
+//! It has the failing keys, or a part of one that is too long.
+//!
+//! *Background* operations, such as the writes whose values were read, only give context. They are
+//! never reported as wrong.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -36,6 +40,7 @@ pub fn of_registers(
         return Excerpt::whole(Cow::Owned(packed.excerpt(all)));
     }
 
+    // One half is for the key of the counterexample, and the other for the other failing keys.
     let room = (room / 2).min(OPERATIONS_MAX);
     let mut scope = Scope::default();
     let keys = packed.keys();
@@ -65,7 +70,8 @@ pub fn of_registers(
 #[derive(Clone, Default)]
 struct KeySummary {
     operations: usize,
-    /// The completion of the last successful read to begin, and the last acknowledgement of a write.
+    /// The completion of the successful read that began last, and the last acknowledgement of a
+    /// write.
     last_read: Option<u32>,
     last_write: Option<u32>,
 }
@@ -143,8 +149,8 @@ fn choose_other_keys(
     is_chosen
 }
 
-/// Returns the writes to other keys of a value that was read, but never written to its own key. Two
-/// writes are enough to show that the value is no clue.
+/// Returns the writes to other keys of a value that was read, but never written to its own key. The
+/// diagnosis names such a write only if it is the only one, so two are enough.
 fn misplaced_writes(packed: &PackedHistory, witness: &Witness) -> Option<Vec<Pair>> {
     let refuted = witness.refuted.as_ref().filter(|_| witness.never_written)?;
     let pairs = packed.pairs().iter().copied();
@@ -267,6 +273,7 @@ impl<'a> LongKey<'a> {
             FxHashSet::from_iter([Value::Null, self.packed.outline.header.initial.clone()]);
         for &pair in self.stretches.iter().flat_map(|it| &self.pairs[it.clone()]) {
             let argument = self.packed.view(pair.invoked).value;
+            // A cas has found the first value of its pair.
             values.extend(argument.as_list().and_then(<[_]>::first).cloned());
             values.insert(self.packed.view(end_of(pair)).value.into_owned());
         }
