@@ -43,7 +43,9 @@ pub enum Object {
 }
 
 impl Shape {
-    /// Three clients, two keys and three values; one in eight operations ends with `info`.
+    /// Three clients and three values, with two keys for a key-value store and one for a register.
+    /// One in eight operations ends with `info`. The header names the workload `register`, whatever
+    /// the object is.
     pub fn small(object: Object) -> Self {
         Shape {
             object,
@@ -57,6 +59,8 @@ impl Shape {
 }
 
 impl Object {
+    /// Returns the operations to choose from at random, first the read and then the write. A name
+    /// that is listed twice is chosen twice as often.
     fn functions(self) -> &'static [&'static str] {
         match self {
             Object::Register => &["read", "write"],
@@ -133,6 +137,8 @@ fn stale_read(shape: &Shape) -> Vec<Event> {
 /// Returns true if this move ends an operation with `info`. An operation takes two moves, so each
 /// has half the requested probability.
 fn is_lost(one_in: u32, choice: u32) -> bool {
+    // The move is lost for one remainder of `2 * one_in`. With a `one_in` of 1, the remainder is
+    // never 2, so no operation is lost.
     one_in != 0 && choice % (2 * one_in) == 2
 }
 
@@ -176,8 +182,11 @@ struct RegisterSim<'a> {
 }
 
 enum ClientPhase {
+    /// The client has no open operation.
     Idle,
+    /// The operation is invoked, and has not taken effect yet.
     Waiting(GeneratedOp),
+    /// The store has executed the operation. Holds the result, or `None` if the operation failed.
     Done(GeneratedOp, Option<Value>),
 }
 
@@ -189,7 +198,8 @@ struct GeneratedOp {
 }
 
 impl RegisterSim<'_> {
-    /// Makes one move of the client `at`. The remainders of `choice` decide which.
+    /// Makes one move of the client `at`. The remainders of `choice` decide which: for example,
+    /// `choice % 11 == 1` holds for about one move in 11.
     fn step(&mut self, at: usize, choice: u32) {
         let ends_with_info = || is_lost(self.shape.info_one_in, choice);
         match std::mem::replace(&mut self.clients[at], ClientPhase::Idle) {

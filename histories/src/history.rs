@@ -22,7 +22,8 @@ pub struct History {
     pub truncated: Option<Truncated>,
     /// Notes on how missing information and unusual names in the file were read.
     pub notes: Vec<String>,
-    /// The reason for the workload in the header, if the file has no header.
+    /// The reason why the workload in the header was guessed, such as "its operations are read,
+    /// write". Only set if the file has no header.
     pub because: Option<String>,
     /// The names of clients in the file, by the numbers that the events have.
     pub clients: BTreeMap<u64, String>,
@@ -34,15 +35,17 @@ pub struct History {
     pub may_be_keys: Vec<String>,
     /// Fields that may contain the client, if no operation names it and clients were made up.
     pub may_be_clients: Option<Vec<String>>,
-    /// True if reads of a missing key say so explicitly, like `404`, so that a read of nil is
-    /// unambiguous.
+    /// True if the file has an explicit way to say that a read found nothing, such as `404`. A read
+    /// of nil is then unambiguous.
     pub says_nothing: bool,
     /// The field with the ids of requests, if retries counted once because of it.
     pub request: Option<String>,
     /// The field with the numbers that appends returned, if they were not checked.
     pub numbers: Option<String>,
-    /// Other ways to read the file, which may change its verdict: [`History::asked`] with flags for answers.
+    /// Questions about other ways to read the file, which may change its verdict. These are the
+    /// questions of [`History::asked`], with each answer written as command-line flags.
     pub questions: Vec<OpenQuestion>,
+    /// The same questions as in `questions`, with typed answers.
     pub(crate) asked: Vec<Question>,
     /// Warnings that a verdict says less than it seems to.
     pub warnings: Vec<String>,
@@ -50,6 +53,7 @@ pub struct History {
     pub open_order: OpenOrder,
     /// The first process of each split session, for [`History::session_of`].
     pub(crate) sessions: BTreeMap<u64, u64>,
+    /// True if the meanings of the file's fields were inferred, because no tool documents them.
     pub(crate) has_own_layout: bool,
     /// True if the completions of `add` only repeat its amount, and never have the new value.
     pub(crate) repeats_amounts: bool,
@@ -59,7 +63,9 @@ pub struct History {
     pub(crate) path: Option<PathBuf>,
     /// The source of each event; empty if it was not read from a file.
     pub(crate) sources: Vec<Source>,
+    /// The indices and times as another tool's file writes them, for reports.
     pub(crate) spellings: Option<Arc<Spellings>>,
+    /// Maps a line of the history to a file and its line, if the history has several files.
     pub(crate) files: FileLines,
 }
 

@@ -65,7 +65,8 @@ pub const DEQUE: &[&str] = &[
 pub const PRIORITY_QUEUE: &[&str] = &["insert", "poll", "peek", "poll-min", "peek-min"];
 /// Generators of unique ids.
 pub const UNIQUE_IDS: &[&str] = &["generate"];
-/// Logs with offsets, like Kafka's. Operations after the first three do not identify the object.
+/// Logs with offsets, like Kafka's. The first three operations carry messages. The others only
+/// manage or inspect the clients.
 pub const OFFSET_LOG: &[&str] = &[
     "send",
     "poll",
@@ -91,7 +92,9 @@ pub const BANK: &[&str] = &["transfer", "read"];
 /// Several registers at once.
 pub const TRANSACTIONS: &[&str] = &["txn"];
 
-/// All objects. If several have the same operations, the first one wins.
+/// The objects against which a file's operations are matched. If several have the same operations,
+/// the first one wins. `REGISTER`, `SET` and `LOCK` are covered by `CAS_REGISTER`, `MULTISET` and
+/// `LEASE`, which have all their operations.
 pub(crate) const ALL: [&[&str]; 18] = [
     CAS_REGISTER,
     KV,
@@ -110,6 +113,7 @@ pub(crate) const ALL: [&[&str]; 18] = [
     READERS_WRITER_LOCK,
     BANK,
     TRANSACTIONS,
+    // Transactions, mixed with single reads and writes.
     &["txn", "read", "write"],
 ];
 

@@ -132,7 +132,11 @@ pub(crate) struct Spellings {
     pub(crate) durations: TextColumn,
     /// The offset and the factor that recover an event's written time, so that whole numbers are
     /// not kept twice. An event's time is the offset plus the written number times the factor.
+    ///
+    /// Only files with one record for each event have a scale. It is `None` if each record is a
+    /// whole call, with its start and its end.
     pub(crate) scale_of_events: Option<(u64, u64)>,
+    /// The name of the file's field that identifies the client.
     pub(crate) client_field: Option<String>,
 }
 
@@ -156,7 +160,8 @@ impl Spellings {
         self.indices.get(source.record).checked_sub(1)
     }
 
-    /// Recovers the number that the file wrote for an event's time.
+    /// Recovers the number that the file wrote for an event's time. Returns `None` for 0, which is
+    /// also the time of an event that has none in the file.
     fn number_of(&self, time: u64) -> Option<String> {
         let (offset, factor) = self.scale_of_events?;
         let number = time.checked_sub(offset)? / factor;
@@ -190,7 +195,8 @@ impl History {
                 .get(last.record)
                 .or_else(|| spellings.number_of(ended));
         }
-        // A single record for both events may have a duration.
+        // A single record for both events may have a duration, and may have no start. An invocation
+        // with its own record has its start in the event's time.
         if last.is_some() && other.is_none() {
             origin.duration = spellings.durations.get(first.record);
         } else if origin.start.is_none() {

@@ -1,6 +1,8 @@
-//! Splits operations on several elements or keys into concurrent operations on one.
+//! Splits operations on several elements or keys into concurrent operations on one, because the
+//! specifications only have those. A history from another tool is split before it is checked.
 //!
-//! The parts need not take effect at the same moment, so this causes no false alarm.
+//! The parts may take effect at different moments, whereas the whole operation had to take effect
+//! at one. The check is therefore weaker, and causes no false alarm.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -14,7 +16,8 @@ const PARTS_MAX: usize = 5_000_000;
 type OpPart = (&'static str, Option<Value>, Value);
 
 /// Replaces each operation by the parts that `parts` returns for it, if any. The parts are
-/// concurrent. If `parts` also returns true, they follow each other at the operation's end instead.
+/// concurrent, unless `parts` also returns true. Then the first part spans the whole operation, and
+/// the others follow it one by one at the operation's end.
 fn replace(
     history: &mut History,
     parts: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, bool)>,
@@ -50,6 +53,7 @@ fn replace(
                 value,
                 ..of.clone()
             };
+            // In order or not, the first part begins when the operation did.
             let at = ended.filter(|_| is_in_order && number > 0).unwrap_or(begun);
             let invocation = part(&history.events[at], Kind::Invoke, Value::Null);
             replaced.entry(at).or_default().push(invocation);
@@ -95,7 +99,10 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
             // A dequeue of unknown outcome may have taken a whole batch.
             None => vec![Value::Null; longest.max(1)],
         };
-        // Concurrent parts would hide that the batch is in the wrong order.
+        // Concurrent parts would hide that the batch is in the wrong order, so such a batch is
+        // split into ordered parts. A batch is reversed if the enqueue of an element completed
+        // before the enqueue of an earlier element of the batch began. That is certain only if no
+        // value was enqueued twice.
         let mut latest = 0;
         let is_reversed = elements.iter().filter_map(|it| enqueued.get(it)).any(|it| {
             latest = latest.max(it.invoked);
@@ -112,6 +119,8 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
 
 /// Splits `get_all` and `clear` without a key into a get or a delete of each key.
 pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryError> {
+    // The length test is a cheap way to skip short names, such as `get` and `put`, before
+    // `normalize`.
     let is_whole = |it: &Event| {
         it.key.is_none() && it.f.len() > 4 && matches!(&*normalize(&it.f), "getall" | "clear")
     };
@@ -136,6 +145,7 @@ pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryErro
         let part = |key: Value| (f, Some(key.clone()), value(&key).unwrap_or_default());
         Some((all.map(part).collect(), false))
     })?;
+    // A key that `get_all` does not list is certainly absent, so a read of nil is unambiguous.
     history.says_nothing = true;
     let warning = "operations on all keys were checked key by key, not as one step";
     history.warnings.push(warning.to_owned());

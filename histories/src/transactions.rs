@@ -92,10 +92,13 @@ pub struct Transactions {
     pub nil: Nil,
     /// The numbers of the clients in the history.
     pub clients: Vec<u64>,
-    /// True if only the lines of the file order some transactions. A violation is then not certain:
-    /// read the file as a history.
+    /// True if only the order of the lines says that some transactions precede others, because
+    /// their times are equal. The lines may have been reordered, so a violation is not certain.
+    /// Read the file as a [`History`] instead, whose readers can treat such transactions as
+    /// concurrent.
     pub is_order_guessed: bool,
-    /// The first line of each transaction, if they are from a file of sessions.
+    /// The first line of each transaction, if the file only orders transactions within each
+    /// client's session, as Plume's format does.
     pub(crate) lines: NumberColumn,
     /// Lists that were read and are not prefixes of the longest one of their key.
     others: Vec<Box<[Atom]>>,

@@ -12,7 +12,8 @@ use crate::numbers;
 
 /// A value in a history: anything that JSON can hold.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-// With a tag of one byte, every move copies unaligned halves, which stalls the readers.
+// The tag takes eight bytes, so that the data after it is aligned. With a tag of one byte, every
+// move of a value copies unaligned bytes, which slows down the reading of files.
 #[repr(u64)]
 pub enum Value {
     /// Nil: never written, or unknown.
@@ -31,7 +32,8 @@ pub enum Value {
 }
 
 impl Value {
-    /// Returns a text, or the digits of a wide number.
+    /// Returns a text, or the digits of a *wide* number: one that `Int` cannot hold, such as a
+    /// fraction. A wide number is stored as a `Text` with a mark before its digits.
     #[inline]
     pub(crate) fn as_text(&self) -> Option<&str> {
         match self {
@@ -161,6 +163,7 @@ impl<'de> Visitor<'de> for ValueVisitor {
     }
 
     fn visit_str<E>(self, value: &str) -> Result<Value, E> {
+        // A string that begins with the mark of wide numbers stands for a number.
         let number = numbers::digits_in(value).and_then(Value::number);
         Ok(number.unwrap_or_else(|| value.into()))
     }

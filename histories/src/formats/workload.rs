@@ -1,5 +1,6 @@
-//! Guesses the kind of object from the names and values of the operations, for files that do not
-//! name it.
+//! Guesses the kind of object that a history tests, for files that do not name it. The readers of
+//! other tools' files call `guess` once they have the events. The guess uses the names and values
+//! of the operations:
 //!
 //! | operations | object |
 //! |---|---|
@@ -47,6 +48,8 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
         history.because = Some(because.to_owned());
         return;
     }
+    // Undo two habits of Jepsen's suites before the values are examined: a bank's balances as a
+    // list instead of a map, and a lock that responds with the name of its holder.
     jepsen::name_accounts(history);
     jepsen::forget_holders(history);
 
@@ -64,11 +67,13 @@ pub(super) fn guess(history: &mut History, named: Option<&str>) {
         _ => None,
     };
     let named = named.filter(|it| functions.iter().all(|f| canonical_name(it, f).is_some()));
-    // A lock that gives out tokens is another kind of object.
+    // A plain lock has no values. A lock with values may give out fencing tokens, which makes it
+    // another kind of object.
     let has_tokens = || history.client_events().any(|it| it.value != Value::Null);
     let choice = find_choice(&functions, has_keys).filter(|_| named.is_none());
     if let Some(choice) = choice.filter(|it| it.workload != A_LOCK || !has_tokens()) {
-        // These are the names of Go's mutex, which any client may release.
+        // `Lock` and `Unlock` are the names of Go's mutex, which any client may release. In all
+        // other cases the user has to choose the object, so there is no guess to give a reason for.
         let (workload, because) = match functions.iter().all(|f| matches!(*f, "Lock" | "Unlock")) {
             true => ("mutex", "its operations are Lock and Unlock"),
             false => (choice.workload, ""),
@@ -105,6 +110,7 @@ fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
 /// Prepares a history that was read from another tool's file for `rmw-register`, whose `add`
 /// returns the new value. In many files it only repeats its amount.
 pub fn forget_repeated_amounts(history: &mut History) {
+    // The reader sets this flag if no completion of an `add` in the file has the new value.
     if !history.repeats_amounts {
         return;
     }
@@ -180,6 +186,7 @@ fn clients_mut(history: &mut History) -> impl Iterator<Item = &mut Event> {
 impl ValueShapes {
     fn infer(history: &History) -> ValueShapes {
         let mut shapes = ValueShapes::default();
+        // True if some value belongs to an operation that is not a transaction.
         let mut is_other = false;
         for event in history.client_events() {
             match &event.value {
@@ -229,6 +236,7 @@ fn name_workload(history: &History, is_set: bool) -> (String, String) {
     let more = if functions.len() > 6 { ", …" } else { "" };
     let names = names.join(", ") + more;
     let since = |what: &str| format!("its operations are {what}");
+    // The reader reports a set only if it has met Redis' commands `SADD` or `SREM`.
     let found = if is_set {
         ("set", since("those of Redis' sets"))
     } else if functions.is_empty() {
@@ -290,6 +298,7 @@ impl SpecChoice {
             return specs.collect();
         }
 
+        // Offer two answers for the initial balance: 0, or unknown (`None`) until the first reads.
         let balances = [Some(Value::Int(0)), None].map(crate::Choice::Initial);
         let with_each = |spec: Answer| balances.clone().map(|it| spec.clone().and(&it.into()));
         specs.flat_map(with_each).collect()
@@ -337,6 +346,8 @@ fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Sp
         both.iter().all(|f| names.contains(*f))
             && names.iter().all(|f| both.contains(&&**f) || f == "peek")
     };
+    // The position in `CHOICES`: 1 is a stack or a queue, 2 a queue or a register, 3 accounts, and
+    // 4 a lock.
     let place = match () {
         () if are(["push", "pop"]) || are(["append", "pop"]) => 1,
         () if !has_keys && are(["put", "get"]) => 2,
@@ -357,7 +368,7 @@ fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     if all().any(|object| functions.iter().all(|f| object.contains(f))) {
         return None;
     }
-    // Prefer an object whose names differ only in case.
+    // Prefer an object whose names differ only in case. `small` has the names in lower case.
     let small: BTreeSet<String> = functions.iter().map(|f| f.to_ascii_lowercase()).collect();
     let is_small = |object: &&[&str]| small.iter().all(|f| object.contains(&f.as_str()));
     let has_names = |object: &&[&'static str]| {

@@ -66,7 +66,8 @@ impl Shape {
     }
 }
 
-/// Generates a history. Each number of the script is one move of a client.
+/// Generates a history from a script, which is any list of numbers, such as a random one from a
+/// property test. Each number selects a client and its next move.
 pub fn history(shape: &Shape, script: &[u32]) -> History {
     let clients = shape.processes.max(1);
     let keys = 0..i64::from(shape.keys.max(1));
@@ -152,8 +153,8 @@ impl TxnSim<'_> {
         let Some(mut call) = self.clients[at].take() else {
             return self.begin(at, choice);
         };
-        // End with `info`, or report the outcome (an unfinished transaction sometimes aborts), or
-        // go on.
+        // End with `info`, or report the outcome, or go on. In about one move in 11, an unfinished
+        // transaction aborts.
         if is_lost(self.shape.info_one_in, choice) {
             self.record(at, Kind::Info, &call);
             self.late.push(call);
@@ -167,6 +168,8 @@ impl TxnSim<'_> {
 
     /// Begins a transaction, or continues one with an unknown outcome.
     fn begin(&mut self, at: usize, choice: u32) {
+        // In about one move in 7, continue a transaction that ended with `info`. If the store has
+        // finished with it, it is dropped, because no client waits for its outcome.
         if choice % 7 == 1 && !self.late.is_empty() {
             let place = choice as usize % self.late.len();
             let mut call = self.late.swap_remove(place);

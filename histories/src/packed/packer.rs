@@ -1,4 +1,8 @@
 //! Packs the events of a history, one after the other.
+//!
+//! A packed event takes 32 bytes, so that large histories fit into memory. Keys, errors, large
+//! values and the names of operations and nodes are stored in lists, and the event holds their
+//! positions.
 
 use std::sync::Arc;
 
@@ -11,7 +15,11 @@ use crate::{Event, History, Kind, Pair, Process, Value};
 
 /// Builds a packed history. Its methods return `None` if the history cannot be packed, as when its
 /// events do not pair up.
+///
+/// There are two ways to add events. A reader that gets complete events in order calls `push`. A
+/// reader that must sort them first calls `pack` for each, and later `add` or `add_all`.
 pub(crate) struct Packer {
+    /// The history without the clients' events: the header and the events of the nemesis.
     pub(crate) outline: History,
     lists: PackedLists,
     pairing: Pairing,
@@ -75,6 +83,7 @@ impl Packer {
     pub(crate) fn new(outline: History) -> Self {
         Packer {
             outline,
+            // Position 0 stands for "no key" and "no error".
             lists: PackedLists {
                 keys: vec![None],
                 errors: vec![None],
@@ -215,6 +224,7 @@ impl Packer {
         self.key_forms.note(key);
         self.lists.keys.push(Some(key.clone()));
         self.key_places.insert(key.clone(), place);
+        // The key is stored twice: in the list, and in the map of positions.
         self.listed_bytes += 2 * memory_of(key);
         place
     }
@@ -290,13 +300,14 @@ impl Packer {
         PackedHistory {
             outline: self.outline,
             lists: Arc::new(self.lists),
+            // The size of the file's text, which the reader fills in afterwards.
             text_bytes: 0,
         }
     }
 }
 
 fn memory_of(value: &Value) -> usize {
-    /// A map has room for this many entries, even if it has only one.
+    /// A node of a `BTreeMap` has room for this many entries, even if it holds only one.
     const ENTRIES_MIN: usize = 11;
 
     let inner = match value {

@@ -1,4 +1,7 @@
-//! Collects transactions one by one.
+//! Collects transactions one by one, from a history or straight from a file.
+//!
+//! Most reads of a list return a prefix of what later reads return. To save memory, each key
+//! therefore stores the longest list that was read from it, and a read stores only its length.
 
 use rustc_hash::FxHashMap;
 
@@ -175,6 +178,7 @@ impl TxnBuilder {
             return Err("lists to be empty at first: an initial value of null or []".to_owned());
         }
         let known = &mut self.all.keys[key as usize].holds;
+        // A key is either a register or a list, so it cannot have both writes and appends.
         if *known.get_or_insert(holds) != holds {
             let name = self.all.name(key);
             return Err(format!("key {name} to be written or appended to"));
@@ -229,6 +233,7 @@ impl TxnBuilder {
                 (MicroTag::SawOther, self.all.others.len() - 1)
             }
         };
+        // This atom is no value. It only carries the number, and `tag` says how to read it.
         self.set_result(place, tag, Atom::of_bits(number as u64));
     }
 

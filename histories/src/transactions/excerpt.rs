@@ -20,6 +20,7 @@ impl TransactionFile {
     /// If the file is gone or has changed.
     pub fn excerpt(&self, path: &Path, numbers: &BTreeSet<u32>) -> Result<History, HistoryError> {
         let all = &self.transactions;
+        // Plume's format has no times, nodes or errors, so the transactions in memory are complete.
         if self.format == Format::Plume {
             return Ok(formats::sessions_excerpt(all, numbers.iter().copied()));
         }
@@ -61,6 +62,8 @@ fn select_lines(
         selected.places.push((0, 1));
     }
 
+    // In Tribunal's own format, which has the header, each event has a field `index`. In other
+    // formats, an event's index is its position, which is counted here.
     let mut position = if has_header { None } else { Some(0) };
     let mut waiting = FxHashSet::default();
     let mut line = Vec::new();

@@ -68,6 +68,8 @@ pub(super) fn read(
     if !has_indices && reader.builder.all.keys.iter().any(is_appended) {
         header.workload = "list-append".to_owned();
     }
+    // Without increasing indices, the times decide the order. If times are equal, this reader has
+    // relied on the order of the lines, which may not be real.
     reader.builder.all.is_order_guessed = reader.order.has_odd_index && reader.order.has_ties;
     Ok(Some((header, reader.builder.finish())))
 }
@@ -85,10 +87,13 @@ struct FastReader {
 #[derive(Default)]
 struct LineOrder {
     last_index: Option<i64>,
+    /// True if some line has no index, or one that is not greater than that of the line before.
     has_odd_index: bool,
     last_time: Option<i64>,
+    /// True if some line has an earlier time than the line before.
     runs_back: bool,
     ties: TieFinder,
+    /// True if a client begins a call at the same time at which another has ended one.
     has_ties: bool,
 }
 
@@ -105,6 +110,8 @@ impl LineOrder {
             self.runs_back |= self.last_time.replace(time) > Some(time);
             self.has_ties |= self.ties.is_tie(time as u64, client, fields.kind?);
         }
+        // Increasing indices prove the order of the lines, whatever the times say. Without them,
+        // the times decide, so the lines need sorting if a time goes back.
         if self.has_odd_index && self.runs_back {
             return None;
         }
@@ -201,6 +208,8 @@ impl FastReader {
             (kind, ProcessState::Open(txn)) => {
                 self.builder.end(txn, kind, index);
                 *client = match kind {
+                    // A process must not continue after `info`. The state keeps the position of
+                    // that event, which this reader does not need.
                     Kind::Info => ProcessState::Retired(index as u32),
                     _ => ProcessState::Idle,
                 };
@@ -282,6 +291,8 @@ impl FastReader {
 /// Returns the client (`None` for the nemesis) and the index of a line that this reader has
 /// accepted. The index is `position` if events have no index of their own. Returns `None` for a
 /// blank line.
+///
+/// The module `excerpt` calls this to find the lines of the transactions in a report.
 pub(super) fn identify(line: &[u8], position: Option<u64>) -> Option<(Option<u64>, u64)> {
     line.strip_suffix(b"\n")?;
     let mut text = LineCursor { bytes: line, at: 0 };

@@ -21,6 +21,7 @@ pub(crate) struct SessionBuilder {
     builder: TxnBuilder,
     is_aborted: bool,
     /// The points where an interrupted transaction continues, as `(micro-operation, transaction)`.
+    /// A transaction is *interrupted* if the file has lines of another transaction between its own.
     resumed: Vec<(u32, u32)>,
     version_0: Atom,
     /// Keys to which a transaction wrote 0.
@@ -42,6 +43,8 @@ impl SessionBuilder {
     /// Begins the next transaction of a session. Later reads and writes belong to it.
     pub(crate) fn begin(&mut self, session: u64, is_committed: bool, line: Option<usize>) -> u32 {
         self.builder.all.lines.push(line.unwrap_or(0) as u64);
+        // Each transaction has two events, an invocation and a completion, with consecutive
+        // indices.
         let index = 2 * self.builder.all.txns.len() as u64;
         let txn = self.builder.begin(session, index);
         let kind = if is_committed { Kind::Ok } else { Kind::Fail };

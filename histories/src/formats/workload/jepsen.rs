@@ -1,14 +1,17 @@
-//! Workloads of Jepsen's suites and of Maelstrom that have their own way to write operations.
+//! Recognises the workloads of Jepsen's suites and of Maelstrom that have their own way to write
+//! operations. The parent module calls these functions before it guesses the workload.
 //!
-//! For example, `echo` has its response in a field of that name, a `broadcast` counts as an `add`, and a
-//! lock's response may name the holder. A bank's read may be a list that begins with account 0. With
-//! `[key transaction]`, each key has its own registers.
+//! For example, a `broadcast` counts as an `add`, a lock's response may name the holder, and a
+//! bank's read may be a list that begins with account 0.
+//!
+//! Two more cases are handled earlier, by the module `fields`: `echo` has its response in a field
+//! of that name, and with `[key transaction]` each key has its own registers.
 
 use super::{are_lock_calls, clients_mut, operation_names};
 use crate::{Event, History, Kind, Value, synonyms};
 
-/// Returns the workload and the reason, if the operations fit only one suite. Gives them the
-/// standard names of its object.
+/// Returns the workload and the reason for the guess, if the operations fit only one suite. Renames
+/// the operations to those of the workload, such as `broadcast` to `add`.
 pub(super) fn recognize(history: &mut History) -> Option<(&'static str, &'static str)> {
     let functions = operation_names(history);
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
@@ -96,6 +99,7 @@ pub(super) fn forget_holders(history: &mut History) {
     }
 
     for event in clients_mut(history) {
+        // A word for failure is not the name of a holder, so it stays.
         if let Value::Text(text) = &event.value
             && !synonyms::matches("outcome", "fail", text)
         {
