@@ -1,13 +1,21 @@
-//! The seeded bugs of the balancer. Each is a guarded expression at the rule that it breaks.
+//! The seeded bugs of the balancer. Each is a condition in the balancer's code that breaks one rule
+//! while the bug is turned on.
+//!
+//! A *ticket* is the idempotency key of a request, which keeps a retry from being executed twice.
 
 use tribunal_own::later_bugs::LaterBug;
 use tribunal_own::{Bug, Fix};
 
 const LINEARIZABILITY: &str = "Linearizability";
 
+// Bugs of earlier releases. A `LaterBug` has a name, and a number that must be unique within the
+// protocol.
 pub(super) const RETRY_MOVES_KEY: LaterBug = LaterBug::new(10, "retry-moves-the-key");
+/// This bug serves only to check old traces, so it is not in `BUGS`.
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(11, "requests-wait-without-limit");
 
+/// The fixes that changed the balancer's behaviour after a release. `since` is the first version of
+/// the trace format with the fix. An older trace is checked with the bug turned on.
 pub(super) const FIXES: &[Fix] = &[
     Fix {
         bug: RETRY_MOVES_KEY,
@@ -67,6 +75,7 @@ pub(super) const BUGS: &[Bug] = &[
             "with consistent hashing, a slow request goes to the next back end, although its own is not suspected",
             "A Key Has One Back End",
         ).with_source("own: Tribunal's own balancer did this up to 0.5.0"),
+    // `hosts` lists the ways to find a bug. This one needs the seeds of `simulate`.
     Bug {
         hosts: &["simulate"],
         ..Bug::new(

@@ -1,4 +1,8 @@
 //! Requests that can arrive twice, but take effect once.
+//!
+//! A *front end* receives a client's request, gives it a ticket, and passes it to a *back end*, or
+//! to several after a timeout. All back ends execute requests on one shared store, which the
+//! balancer wraps in `ExactlyOnce`.
 
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
@@ -33,6 +37,7 @@ pub struct ExactlyOnce<O>(PhantomData<fn() -> O>);
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answers<S, R> {
     object: S,
+    /// The responses already given to each front end, kept for its retries.
     said: BTreeMap<NodeId, FrontSession<R>>,
 }
 
@@ -99,6 +104,8 @@ where
         Some(returned)
     }
 
+    /// Returns the sample call with this number, for models of this object. All samples come from
+    /// one front end, each with its own ticket.
     fn change(number: u64) -> Ticketed<O::Call> {
         Ticketed {
             ticket: Ticket {

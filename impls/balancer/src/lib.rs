@@ -193,6 +193,7 @@ impl Balancer {
             for waiting in self.waiting.values() {
                 *busy.entry(waiting.at).or_default() += 1;
             }
+            // The seed for the random policy: the three parts of the request's ticket.
             let draw = (host.id(), self.starts, number);
             self.turns.next(policy, &nodes, &free, &busy, key, draw)
         } else if policy.is_by_key() && !host.setup().has_bug(RETRY_MOVES_KEY) {
@@ -238,6 +239,7 @@ impl Balancer {
             let Some((front, ticket)) = self.serving.remove(&id) else {
                 continue;
             };
+            // `host.is` returns whether the seeded bug of this name is turned on.
             if host.is("remembers-what-it-served") {
                 self.serving.insert(id, (front, ticket));
             }
@@ -393,10 +395,13 @@ impl Protocol for Balancer {
         QUEUE_LIMIT,
         BATCH_LIMIT,
     ];
+    /// The behaviour that no search or seed reaches, for the report: the log delays the repetition
+    /// of a large call, and the balancer's calls are all small.
     const UNSEARCHED: Option<&'static str> = Some("calls so large that their repetition must wait");
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
     fn folder_guard(setup: &Setup) -> FolderGuard {
+        // With `log=0`, n1 keeps the log by itself, so a node may answer clients without any peer.
         FolderGuard::for_node(setup.setting(LOG.name) == 0)
     }
 
@@ -464,6 +469,7 @@ impl Protocol for Balancer {
         replicated::log_growth(setup)
     }
 
+    /// Once the faults have ended, every waiting client can be answered within two timeouts.
     const ANSWERS_AFTER: Option<u8> = Some(2);
     const HAS_LONG_SEEDS: bool = true;
     const HAS_LEADERS: bool = true;
@@ -472,6 +478,8 @@ impl Protocol for Balancer {
         self.store.leads()
     }
 
+    /// Returns the node's position in the log and a digest of its store, which runs compare between
+    /// nodes.
     fn copy(&self) -> Option<(u64, u64)> {
         self.store.copy()
     }

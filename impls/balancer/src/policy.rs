@@ -1,4 +1,5 @@
-//! The choice of the next back end.
+//! The choice of the next back end, by the setting `policy`: 0 at random, 1 round robin, 2 weighted
+//! round robin, 3 fewest open requests, 4 consistent hashing.
 
 use std::collections::BTreeMap;
 
@@ -52,7 +53,8 @@ pub struct Turns {
 
 impl Turns {
     /// Chooses one of the `free` nodes, which must not be empty. `busy` has the number of open
-    /// requests of each node. `draw` differs with each request, and seeds the random policy.
+    /// requests of each node. `draw` seeds the random policy, and differs with each request: it has
+    /// the front end, the number of its start, and the number of the request.
     pub(super) fn next(
         &mut self,
         policy: Policy,

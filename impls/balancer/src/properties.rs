@@ -1,4 +1,9 @@
-//! The properties of the balancer. The object checks the answers to clients separately.
+//! The properties of the balancer. Its responses to clients are checked separately, against the
+//! specification of a counter.
+//!
+//! Every node is a *front end*, which passes on the requests of clients, and a *back end*, which
+//! executes them. The setting `policy` chooses the back end: 1 is round robin, 2 weighted round
+//! robin, 3 the fewest open requests, and 4 consistent hashing.
 
 use tribunal_own::{Check, Cluster, Judgement, Limit, Model, NodeId, Property};
 
@@ -45,6 +50,7 @@ fn nothing_waits_at_a_suspect(
     node: NodeId,
 ) -> Judgement {
     let patience = setting(model, node, PATIENCE.name);
+    // `shown` returns the node's state, or `None` while its outputs still wait for its disk.
     let Some(front) = cluster.shown(node) else {
         return Ok(());
     };
@@ -65,6 +71,7 @@ fn fair_shares(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeI
     };
     let given = &front.turns.given;
     let all: u64 = given.values().sum();
+    // The setting `weight` is that of n1. All other back ends have the weight 1.
     let weight = |node: &NodeId| match (setting(model, *node, POLICY.name), node) {
         (2, NodeId(1)) => u64::from(setting(model, *node, WEIGHT.name)),
         _ => 1,
@@ -121,6 +128,7 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
     for key in 0..8 {
         let before = by_key(key, &nodes, &nodes, bug);
         let after = by_key(key, &nodes, &free, bug);
+        // A key may move only if its back end is suspected, and so not among the `free` nodes.
         if before != after && free.contains(&before) {
             return Err(format!(
                 "key {key} moves from {before} to {after}, and {before} is there"
@@ -134,8 +142,9 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
 /// executed each request.
 fn one_back_end(model: &Model<Balancer>, cluster: &Cluster<Balancer>) -> Judgement {
     let first = NodeId(1);
-    // A simulation has unlimited timers, whatever its bounds say, so also look at the timers that
-    // are left.
+    // A suspicion takes `patience` missed heartbeats, and each heartbeat uses one timer. A
+    // simulation has unlimited timers, whatever its bounds say, so also look at the timers that are
+    // left.
     let timers = model.bounds().get(Limit::Timers);
     let may_suspect =
         timers.max(cluster.left(Limit::Timers)) >= setting(model, first, PATIENCE.name);
