@@ -13,7 +13,8 @@ use std::collections::VecDeque;
 use super::Wrong;
 use super::pulse::{Config, Pulse, SuspicionRule};
 
-/// One node of the accrual detector.
+/// One node of the accrual detector. `Pulse` sends the heartbeats and measures each peer's silence,
+/// and `Window` decides whether a silence is too long.
 pub type Accrual = Pulse<Window>;
 
 impl Accrual {
@@ -22,7 +23,8 @@ impl Accrual {
                                      Katayama 2004)";
 }
 
-/// The settings. Times are in units of the node's clock.
+/// The settings, which a `Config` holds in its field `patience`. Times are in units of the node's
+/// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AccrualSettings {
     /// The value of φ, in thousandths, above which a peer is suspected. It must be below
@@ -43,7 +45,8 @@ pub struct AccrualSettings {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Window(VecDeque<u64>);
 
-/// One standard deviation, in thousandths.
+/// The scale of this file's fixed-point numbers, which are in thousandths. It stands for one
+/// standard deviation, or for one unit of time.
 const SIGMA: i128 = 1000;
 
 /// φ in thousandths, for silences from 4 deviations below the mean to 8 above it, by quarters.
@@ -123,7 +126,8 @@ impl SuspicionRule for Window {
         }
     }
 
-    /// Does nothing: the silence of a failed peer says nothing about its normal behaviour.
+    /// Does nothing when a suspected peer is heard again. The peer may have failed and restarted,
+    /// and such a silence says nothing about its normal behaviour.
     fn was_mistaken(&mut self, _: &Config<AccrualSettings>) {}
 }
 

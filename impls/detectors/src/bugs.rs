@@ -1,10 +1,14 @@
-//! The seeded bugs of the detectors, and how to find them. Each is a single guarded expression,
-//! which uses its variant of [`Wrong`].
+//! The seeded bugs of the detectors, and how to find them. Each is a single condition in a
+//! detector's code, which tests its variant of [`Wrong`].
+//!
+//! `hosts` lists the ways to find a bug. `SEEDS` means that it takes the seeds of `simulate`.
 
 use tribunal_machine::bugs::wrong_versions;
 use tribunal_machine::later_bugs::LaterBug;
 
-/// A seeded bug without a variant of `Wrong`. It is selected by a mark in the observer's `timeout`.
+/// A seeded bug without a variant of `Wrong`, because a new variant would break users' programs. It
+/// is turned on by a flag in the unused upper bits of the observer's `timeout`. 0 is the number of
+/// that flag.
 pub(crate) const IGNORES_OLD_SUSPICION: LaterBug = LaterBug::new(0, "old-suspicion-ignored");
 
 wrong_versions! {

@@ -6,7 +6,8 @@
 use super::Wrong;
 use super::pulse::{Config, Pulse, SuspicionRule};
 
-/// One node of the heartbeat detector.
+/// One node of the heartbeat detector. `Pulse` sends the heartbeats and measures each peer's
+/// silence, and `Timeout` decides whether a silence is too long.
 pub type Heartbeat = Pulse<Timeout>;
 
 impl Heartbeat {
@@ -15,7 +16,7 @@ impl Heartbeat {
                                      (Chandra and Toueg 1996, Figure 10)";
 }
 
-/// The settings, in units of the node's clock.
+/// The settings, in units of the node's clock. A `Config` holds them in its field `patience`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     /// The initial timeout of each peer.

@@ -108,7 +108,7 @@ pub struct Observer {
     observer: Option<NodeId>,
     /// The time of the observer's latest poll, or the time when the observer was chosen.
     polled: u64,
-    /// The time of this node's latest poll.
+    /// The time when this node last polled its own subjects, which it does at each heartbeat.
     beaten: u64,
 }
 
@@ -199,6 +199,7 @@ impl Observer {
     /// suspicions.
     fn beat(&mut self, context: Context<'_, Self>, out: &mut ObserverOutputs) {
         let clock = context.clock.0;
+        // The upper bits of `timeout` may select a seeded bug. `unmarked` removes them.
         let is_over = |since: u64| clock.saturating_sub(since) > unmarked(context.config.timeout);
         let was_paused = is_over(self.beaten);
         self.beaten = clock;
@@ -303,7 +304,8 @@ impl Observer {
         }
 
         // The suspicion names an old epoch, so poll the suspect. It stays a subject until a reply
-        // names another observer.
+        // names another observer. The seeded bug that skips this is a flag in the upper bits of
+        // `timeout`, because the released configuration cannot get a new field.
         let is_ignored = IGNORES_OLD_SUSPICION.is_in(context.config.timeout);
         if !peer.suspected && peer.replied.is_none() && !is_ignored {
             peer.replied = Some(context.clock.0);

@@ -59,6 +59,8 @@ fn client(plan: &NodePlan, plans: &[NodePlan], options: &ClientOptions) -> Box<d
     Box::new(client)
 }
 
+/// Returns the range of times after which a silent node is suspected. `pairwise` is true if a
+/// suspicion depends only on the suspected node, and not on third nodes.
 fn silence(shortest_ms: u64, longest_ms: u64, pairwise: bool) -> SuspicionTimeout {
     SuspicionTimeout {
         shortest: Duration::from_millis(shortest_ms),
@@ -149,6 +151,7 @@ impl ServerMachine for Accrual {
 
     fn config(role: &NodeConfig) -> Result<Config<AccrualSettings>, ConfigError> {
         let set = |name, default| setting_or(role, name, default);
+        // The detector counts φ in thousandths. `PHI_MAX` is 15.206, so the highest setting is 15.
         let threshold = 1000 * set(PHI, 8)?;
         if threshold >= PHI_MAX {
             return Err(ConfigError::Setting(format!(
@@ -187,12 +190,16 @@ impl ServerMachine for Observer {
         about: "longest wait for a reply, or for a poll from the observer (400)",
     }];
 
+    /// The fixes that changed the behaviour after a release. `since` is the first version of the
+    /// trace format with the fix. An older trace is checked with the bug turned on.
     const FIXES: &'static [Fix] = &[Fix {
         bug: IGNORES_OLD_SUSPICION,
         since: 3,
         about: "a suspicion that named an old epoch was ignored",
     }];
 
+    /// Turns on `bug`, as a flag in the unused upper bits of `timeout`. The released configuration
+    /// cannot get a new field.
     fn restore_bug(config: &mut ObserverConfig, bug: LaterBug) {
         config.timeout = bug.mark(config.timeout);
     }

@@ -1,4 +1,8 @@
-//! The settings and deadlines of each detector.
+//! The settings, predefined searches and deadlines of each detector, for its model.
+//!
+//! A bounded search cannot wait for "eventually". So each detector promises *deadlines*: the times
+//! by which it must suspect a stopped node, and trust a running one again. The module `properties`
+//! checks them. They count from `STABLE_FROM`, the time from which messages have a maximum delay.
 
 use crate::bugs::IGNORES_OLD_SUSPICION;
 use crate::{
@@ -26,15 +30,22 @@ pub(super) fn setting_of<D: Detector>(bounds: &Bounds, setting: &Setting) -> u64
 /// Returns the deadlines of a heartbeat detector, given its longest timeout.
 fn pulse_deadlines(timing: Timing, longest: u64, mistakes: u64) -> Deadlines {
     Deadlines {
+        // The last heartbeat may arrive `clock_lead` late, by the receiver's clock. Then the
+        // timeout passes, and the receiver notices that at its next own heartbeat.
         detects: timing.clock_lead() + longest + timing.period,
+        // Each stopped node is noticed independently of other stops.
         in_turn: false,
+        // After this time, every running peer has been heard, and must no longer be suspected.
         settles: timing.longest_silence(),
+        // The false suspicions that an adaptive timeout may still need to grow long enough.
         mistakes: u8::try_from(mistakes).unwrap_or(u8::MAX),
     }
 }
 
 /// Returns bounds for two nodes and this many time units, with the chosen settings.
 fn two_nodes<D: Detector>(ticks: u8, chosen: &[(&Setting, u8)]) -> Bounds {
+    // Heartbeats are due by the clock, so the ticks bound the search. The timers only have to be
+    // plenty.
     let mut bounds = Bounds::of(2).with(Limit::Timers, 200);
     for (setting, value) in chosen {
         bounds = bounds.with_setting(D::settings(), setting.name, *value);
@@ -42,7 +53,9 @@ fn two_nodes<D: Detector>(ticks: u8, chosen: &[(&Setting, u8)]) -> Bounds {
     bounds.with(Limit::Ticks, ticks)
 }
 
-/// Returns the profile `late`, in which messages have no maximum delay at first.
+/// Returns the profile `late`, in which messages have no maximum delay before time 3. It has
+/// `ticks` time units, and at most `in_flight` messages in transit. `who` is the setting for the
+/// number of watching or watched nodes, with its value.
 fn late_profile<D: Detector>(ticks: u8, in_flight: u8, who: (&Setting, u8)) -> Profile {
     let bounds = two_nodes::<D>(ticks, &[(&STABLE_FROM, 3), who]);
     Profile::new("late", bounds.with(Limit::InFlight, in_flight))
@@ -135,6 +148,7 @@ impl Detector for Heartbeat {
         let patient = two_nodes::<Self>(30, &[(&STEP, 1), (&MOST, 3)]);
         let restart = two_nodes::<Self>(24, &[]).with(Limit::Crashes, 1);
         vec![
+            // 14 ticks, and at most 4 messages in transit.
             late_profile::<Self>(14, 4, (&WATCHERS, 2)),
             Profile::new("learning", learning)
                 .judging("Eventual Strong Accuracy")
@@ -170,6 +184,8 @@ impl Detector for Heartbeat {
         is_among::<Self>(bounds, &WATCHERS, node)
     }
 
+    /// Returns the values of settings that a simulation chooses from at random. A repeated value is
+    /// more likely.
     fn draws() -> &'static [(&'static str, &'static [u8])] {
         &[
             ("stable-from", &[0, 0, 6, 20]),
@@ -259,7 +275,8 @@ settings! {
         "number of nodes, the first ones, that are observed; 0 for all, which is necessary to notice more than one stopped node";
 }
 
-/// Returns the longest time without a reply from a subject, or without a poll from an observer.
+/// Returns the longest time without a reply from a subject, or without a poll from an observer. In
+/// the observer detector, each node (the *subject*) is polled by one other node (its *observer*).
 fn observer_silence(timing: Timing) -> u64 {
     let reply = timing.period + 2 * timing.clock_lead();
     reply.max(timing.longest_silence())
@@ -294,6 +311,8 @@ impl Detector for Observer {
         config
     }
 
+    /// Turns on a seeded bug that has no variant of `Wrong`. The released configuration cannot get
+    /// a new field, so the bug is a flag in the unused upper bits of `timeout`.
     fn seed_later_bug(config: &mut ObserverConfig, name: &str) {
         if name == IGNORES_OLD_SUSPICION.name() {
             config.timeout = IGNORES_OLD_SUSPICION.mark(config.timeout);
@@ -321,7 +340,8 @@ impl Detector for Observer {
         // A simulation does not count stops, so all nodes but one may stop.
         let stopped = if halts == 0 { others } else { halts };
         // A suspicion from a restarted node takes one more turn, in which the others poll the
-        // suspect themselves.
+        // suspect themselves. If all other nodes may stop, `stopped` already counts a turn for each
+        // of them.
         let second_hand = u8::from(bounds.get(Limit::Crashes) > 0 && stopped < others);
         let taken = u64::from(stopped + second_hand);
         let patience = setting_of::<Self>(bounds, &TIMEOUT) + timing.period;
@@ -354,6 +374,8 @@ impl Detector for Observer {
             reached: |_, cluster| {
                 let mut nodes = cluster.running();
                 nodes.any(|node| {
+                    // `believed` returns a node's state in memory, even while its outputs wait for
+                    // its disk.
                     let machine = cluster.believed(node);
                     let observer = machine.observer().map(|id| (id, cluster.believed(id)));
                     let observes = |(id, it): (NodeId, &Observer)| {

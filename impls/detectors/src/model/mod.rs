@@ -6,9 +6,12 @@
 //! | `delay` | a message arrives before the receiver's clock is this far beyond the sender's at the sending |
 //! | `stable-from` | both bounds hold from this time on, by every clock; before it, only loss is excluded |
 //!
+//! For example, with a `delay` of 2, a message that is sent at 5 by the sender's clock arrives by 7
+//! on the receiver's clock. Before `stable-from`, messages can take any time, but none is lost.
+//!
 //! No two clocks differ by more than one unit (`--drift`). A node fails by stopping forever
-//! (`--halts`). `Timing::longest_silence` is the longest silence that a timeout must allow; with a `delay`
-//! one unit longer, accuracy is violated.
+//! (`--halts`). `Timing::longest_silence` is the longest silence that a timeout must allow; with a
+//! `delay` one unit longer, accuracy is violated.
 //!
 //! A bounded model ends, so "eventually" needs a deadline. Each detector's [`Deadlines`] state from
 //! which time on its guarantees must hold in every state. A restart begins a new deadline.
@@ -48,6 +51,8 @@ pub trait Detector: DetectorState {
 
     /// The default bounds.
     fn default_bounds() -> Bounds {
+        // Heartbeats are due by the clock, so the ticks bound the search. The timers only have to
+        // be plenty.
         let bounds = Bounds::of(3).with(Limit::Timers, 200);
         bounds.with(Limit::Ticks, 13).with(Limit::Halts, 1)
     }
@@ -85,8 +90,8 @@ pub trait Detector: DetectorState {
         true
     }
 
-    /// The values that a simulation chooses from at random for these settings, in addition to the
-    /// times.
+    /// The values of settings that a simulation chooses from at random for each seed. A repeated
+    /// value is more likely.
     fn draws() -> &'static [(&'static str, &'static [u8])];
 
     /// The goals that are specific to this detector.
@@ -103,7 +108,7 @@ pub trait DetectorState:
     /// Returns whether this node suspects `peer`.
     fn is_suspected(&self, peer: NodeId) -> bool;
 
-    /// Returns the node's clock at its latest heartbeat.
+    /// Returns the time at which the node last sent its heartbeats, by its own clock.
     fn beaten(&self) -> u64;
 
     /// Describes the node in one line, for counterexamples.
@@ -120,7 +125,8 @@ pub struct Deadlines {
     pub in_turn: bool,
     /// The time after which no running node is suspected, once the timing bounds hold.
     pub settles: u64,
-    /// The number of mistakes that are still allowed, because the detector learns from each.
+    /// The number of times that one node may falsely suspect one peer after the timing bounds have
+    /// begun to hold. An adaptive timeout needs these mistakes to grow.
     pub mistakes: u8,
 }
 
@@ -300,6 +306,7 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
     }
 
     fn is_due(&self, cluster: &Cluster<Self>, node: NodeId, _: Beat) -> bool {
+        // `believed` returns the node's state in memory, even while its outputs wait for its disk.
         let beaten = cluster.believed(node).beaten();
         cluster.clock(node).0 >= beaten + self.timing.period
     }
@@ -317,7 +324,8 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
                 after,
                 clock,
             } => self.record_step(ghost, node, (before, after), clock.0),
-            // The node has restarted. Forget the mistakes that it has made, and those about it.
+            // Without a state `before`, the node has just started. The first start is at time 0, so
+            // this is a restart. Forget the mistakes that the node has made, and those about it.
             NodeEvent::Shown { node, clock, .. } if clock.0 > 0 => {
                 ghost.restarted.insert(node, clock.0);
                 ghost.mistakes.retain(|(a, b), _| *a != node && *b != node);

@@ -1,4 +1,8 @@
 //! The properties of failure detectors, with the names of Chandra and Toueg 1996, §2.3 and §2.4.
+//!
+//! The deadlines count from `stable_from`: the time from which delays are bounded and the nodes
+//! concerned no longer restart. Two nodes are *settled* once the deadline for trusting each other
+//! has passed. The *ghost* is the model's record of restarts and false suspicions.
 
 use tribunal_machine::machine::NodeId;
 
@@ -34,6 +38,8 @@ impl<D: Detector> DetectorSystem<D> {
         let Some(machine) = running_state(cluster, node) else {
             return Ok(());
         };
+        // To keep searches small, the setting `watchers` lets only the first few nodes watch
+        // others.
         if !D::watches(&self.bounds, node) {
             return Ok(());
         }
@@ -75,13 +81,16 @@ impl<D: Detector> DetectorSystem<D> {
         let (ghost, clock) = (cluster.ghost(), cluster.clock(node).0);
         check_suspicions(cluster, node, |peer| {
             let mistakes = ghost.mistakes.get(&(node, peer));
+            // Only suspicions that began after `stable_from` are counted. One without a count is
+            // older, and must end by the deadline.
             let is_learning = mistakes.is_some_and(|count| *count <= self.deadlines.mistakes);
             is_learning || !self.is_settled(ghost, &[node, peer], clock)
         })
     }
 }
 
-/// The state of a node, unless it has stopped.
+/// The state of a node, unless it has stopped or its outputs still wait for its disk. `believed`,
+/// in contrast, always returns the state in memory.
 fn running_state<D: Detector>(cluster: &Cluster<DetectorSystem<D>>, node: NodeId) -> Option<&D> {
     cluster.shown(node).filter(|_| !cluster.is_halted(node))
 }
