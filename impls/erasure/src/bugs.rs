@@ -1,4 +1,7 @@
-//! The seeded bugs of the store. Each is a guarded expression at the rule that it breaks.
+//! The seeded bugs of the erasure-coded store. Each is a condition in the store's code that breaks
+//! one rule while the bug is turned on.
+//!
+//! A *text* is a stored value, and a *piece* is one node's coded fragment of it.
 
 use tribunal_own::later_bugs::LaterBug;
 use tribunal_own::{Bug, Fix, LEFT_BEHIND};
@@ -6,11 +9,16 @@ use tribunal_own::{Bug, Fix, LEFT_BEHIND};
 const LINEARIZABILITY: &str = "Linearizability";
 const ENOUGH_PIECES: &str = "Enough Pieces";
 
+// Bugs of earlier releases. A `LaterBug` has a name, and a number that must be unique within the
+// protocol. The file system `files` embeds this store, and uses 12.
 pub(super) const RETURNS_AFTER_REPAIRS: LaterBug = LaterBug::new(10, "returns-after-repairs");
 pub(super) const NEVER_COMPARES: LaterBug = LaterBug::new(11, "never-compares-versions");
+// These two serve only to check old traces, so they are not in `BUGS`.
 pub(super) const KEEPS_ABSENT_KEYS: LaterBug = LaterBug::new(13, "keeps-absent-keys");
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(14, "requests-wait-without-limit");
 
+/// The fixes that changed the store's behaviour after a release. `since` is the first version of
+/// the trace format with the fix. An older trace is checked with the bug turned on.
 pub(super) const FIXES: &[Fix] = &[
     Fix {
         bug: RETURNS_AFTER_REPAIRS,
@@ -34,6 +42,8 @@ pub(super) const FIXES: &[Fix] = &[
     },
 ];
 
+/// The catalogue. `hosts` lists the ways to find a bug: `staged` is a model whose disk writes take
+/// time, `simulate` uses seeds, and `run` real processes.
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "reads-unfinished",

@@ -1,4 +1,5 @@
-//! A store that splits each text into pieces on several nodes, a few of which can restore it.
+//! A store that splits each value, called a *text*, into pieces on several nodes. The text can be
+//! restored even if `m` of its pieces are missing.
 //!
 //! Reads and writes are linearizable, and continue while ⌊m / 2⌋ of the nodes are down (Coded
 //! Atomic Storage: Cadambe, Lynch, Médard and Musial, "A Coded Shared Atomic Memory Algorithm for
@@ -156,9 +157,10 @@ pub enum Timer {
 pub enum Saved {
     /// The node asks its first question since its start.
     Started,
-    /// The node has stored a piece of this version of a text.
+    /// The node has stored a piece. Holds the key of the text, its version, and the piece.
     Stored(u64, Tag, StoredPiece),
-    /// The disk has damaged this piece, and the other nodes know it.
+    /// The node has dropped its damaged piece of this key and version. It does so only once the
+    /// other nodes know of the damage: until then, each start must find the damage again.
     Dropped(u64, Tag),
     /// Enough nodes have a piece of this version.
     Finished(u64, Tag),
@@ -173,6 +175,7 @@ pub enum Saved {
 pub struct Durable {
     starts: u64,
     changes: u64,
+    /// The node's pieces of each text, by key. A *shelf* has the pieces of one text.
     shelves: BTreeMap<u64, PieceStore>,
     members: ReplicaDisk<Change>,
 }
@@ -211,6 +214,7 @@ impl Disk for Durable {
         }
     }
 
+    /// The pieces are *bulk* data: they lie outside the journal, where a disk may damage them.
     const HAS_BULK: bool = true;
 
     fn damage(&mut self) -> bool {
@@ -246,8 +250,10 @@ pub struct Erasure {
     repairs: (Option<u64>, BTreeSet<u64>),
     /// The excluded nodes that this node has heard from since its last heartbeat.
     back: BTreeSet<NodeId>,
-    /// The first text whose version the next heartbeat lists.
+    /// The first text whose version the next heartbeat lists. `HashedIfSet` leaves a default value
+    /// out of the node's hash, so that traces of earlier releases still match.
     next_listed: HashedIfSet<u64>,
+    /// Slows down repairs and repeated questions if the texts are large.
     pace: HashedIfSet<Pace>,
 }
 
@@ -343,6 +349,7 @@ impl Erasure {
             },
             Question::Store(tag, mut piece) => {
                 self.pace.0.note_piece(&piece, host.setup());
+                // `host.is` returns whether the seeded bug of this name is turned on.
                 if host.is("write-hole")
                     && piece_index(key, host.id(), host.setup())
                         >= Code::from_setup(host.setup()).data
@@ -471,7 +478,8 @@ impl Erasure {
     fn drop_damaged(&mut self, host: &mut Host<'_, Self>) {
         for (key, tag) in std::mem::take(&mut self.damaged) {
             let shelf = self.shelves.get(&key);
-            // Another node may have repaired the piece already.
+            // The start has removed the damaged piece from memory. If it is there again, a repair
+            // has replaced it on disk too, and it must stay.
             if shelf.is_none_or(|shelf| !shelf.kept.contains_key(&tag)) {
                 host.save(Saved::Dropped(key, tag));
             }
@@ -508,9 +516,12 @@ impl Erasure {
         }
         let is_silent = |node: &NodeId| self.watch.suspects(*node, patience);
         let is_out = |node: &NodeId| members.out.contains(node);
-        // An excluded node may come to keep the log, and then only it can readmit itself.
+        // An excluded node may become the leader of the membership log. Only the leader proposes
+        // changes, so it must then readmit itself.
         let back = heard.into_iter().chain([host.id()]).find(is_out);
         let gone = host.peers().find(|node| !is_out(node) && is_silent(node));
+        // `In` and `Out` are the changes of earlier releases. `Return` and `Leave` do the same, but
+        // are allowed under other conditions.
         let changes = if host.setup().has_bug(RETURNS_AFTER_REPAIRS) {
             [back.map(Change::In), gone.map(Change::Out)]
         } else {
@@ -541,6 +552,8 @@ impl Erasure {
         let gaps = shelves.filter(|(key, shelf)| shelf.lacks_a_piece() && !running.contains(key));
         let keys: Vec<u64> = gaps.map(|(key, _)| *key).take(room).collect();
         for key in keys {
+            // A read without a client's request is a repair: it restores the text, and then stores
+            // all its pieces again.
             self.start_operation(Operation::new(None, key, TextCall::Read), host);
         }
     }
@@ -727,12 +740,15 @@ impl Protocol for Erasure {
                 self.update_members(host);
                 self.repair(host);
             }
+            // With large pieces, `repeats` skips some expiries, so that repeated questions do not
+            // fill the links.
             Timer::Again if !self.pace.0.repeats(host.setup()) => {
                 host.set_timer(Timer::Again, Span::Retry)
             }
             Timer::Again => {
                 let numbers: Vec<u64> = self.operations.keys().copied().collect();
                 for number in numbers {
+                    // Set inside the loop, so that the timer stops when no operation is left.
                     host.set_timer(Timer::Again, Span::Retry);
                     self.ask_keepers(number, host);
                 }
@@ -765,6 +781,8 @@ impl Protocol for Erasure {
     ];
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
+    /// Returns the precautions for a node that may have lost its data folder. They are stricter
+    /// with a single keeper, which can answer clients without any peer.
     fn folder_guard(setup: &Setup) -> FolderGuard {
         FolderGuard::for_node(setup.setting(KEEPERS.name) == 1)
     }
@@ -808,11 +826,13 @@ impl Protocol for Erasure {
         ]
     }
 
-    /// Half as many nodes may be down as pieces may be missing.
+    /// Returns whether the nodes in `core`, which are up and connected, must serve clients. Half as
+    /// many nodes may be down as pieces may be missing, with the default parity.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         tolerated_failures(cluster.size()) >= cluster.size() - core.len()
     }
 
+    /// Returns whether `core` is also enough with the actual settings of `parity` and `keepers`.
     fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
         let holders = piece_holders(setup);
         let away = holders.iter().filter(|node| !core.contains(node));
@@ -828,6 +848,8 @@ impl Protocol for Erasure {
         properties::every_keeper_has_its_pieces(model, cluster)
     }
 
+    /// Returns whether further damage could lose data. The model damages no disk while this is true
+    /// for any node.
     fn repairs(&self, setup: &Setup) -> bool {
         // After a restart, a node's log may be the only remaining record of its damage.
         let is_informed = self.knows_members() && !self.members.has_unapplied_calls();

@@ -1,12 +1,14 @@
-//! The membership: all nodes agree, through a log, on which of them are *keepers* that store
-//! pieces. Below, n is the number of keepers, and k the number of pieces that restore a text.
+//! The membership: all nodes agree, through a log, on which of them are *keepers* that store pieces
+//! of the values (*texts*). Below, n is the number of keepers, and k the number of pieces that
+//! restore a text. In the code, they are `count` and `data`.
 //!
 //! Only one node leaves or returns at a time. So a read still finds enough pieces of earlier writes:
 //! quorums of ⌈(n + k) / 2⌉ before the change and ⌈(n - 1 + k) / 2⌉ after it have k nodes in common.
 //!
-//! A node leaves only when all missing pieces are restored. A return must not wait for that, because
-//! the repairs may need the node. It is safe at once if it restores the previous state, or if a
-//! quorum lacks fewer than k keepers: at least k of them know each finished version.
+//! A node leaves only when all missing pieces are restored. A return must not wait for that,
+//! because the repairs may need the node. A return is safe at once if it restores the previous
+//! state. It is also safe if a quorum leaves out fewer than k keepers: at least k keepers know each
+//! finished version, so one of them is in the quorum.
 
 use std::collections::BTreeSet;
 
@@ -65,8 +67,8 @@ impl Members {
         match change {
             Change::Repaired(changes, _) => changes == self.changes,
             Change::Damaged(_) => true,
-            // The leaving node need not have finished its own repairs, because others know the same
-            // texts.
+            // The leaving node need not have finished its own repairs. The remaining keepers know
+            // the same texts, because a quorum knows each finished version.
             Change::Out(node) => {
                 places.contains(&node)
                     && !self.out.contains(&node)
@@ -84,8 +86,9 @@ impl Members {
                 is_spare && self.allows(Change::Out(node), setup)
             }
             Change::Return(node) => {
-                // Count the keepers that a quorum lacks after the return. If they are fewer than k,
-                // the return is safe at once.
+                // After the return, there are n + 1 keepers, and a quorum has ⌈(n + 1 + k) / 2⌉. So
+                // it leaves out ⌊(n + 1 - k) / 2⌋. If that is less than k, the return is safe at
+                // once.
                 let beyond_quorum = (count + 1 - data) / 2;
                 self.out.contains(&node) && beyond_quorum < data
                     || self.allows(Change::In(node), setup)
@@ -134,6 +137,8 @@ impl Object for Members {
         allows
     }
 
+    /// Returns the sample call with this number, which `Object` requires for models. The store
+    /// itself proposes its changes.
     fn change(number: u64) -> Change {
         Change::Out(NodeId(number as u8 + 1))
     }

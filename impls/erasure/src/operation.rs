@@ -1,5 +1,9 @@
 //! A read, a write or a repair, step by step, on the node that executes it.
 //!
+//! The protocol is Coded Atomic Storage (Cadambe et al. 2014). Each value, or *text*, is split into
+//! coded *pieces*, one for each node that stores data (a *keeper*). A `Tag` names a version of a
+//! text. A version is *finished* once enough nodes have a piece of it.
+//!
 //! | step | write | read | repair |
 //! |---|---|---|---|
 //! | 1 | ask for the newest version | as a write does | as a write does |
@@ -29,8 +33,8 @@ pub enum Question {
     Finish(Tag),
     /// Enough nodes have a piece of this version; return your piece of it.
     Fetch(Tag),
-    /// The finished version of each of these texts, if any. This is a heartbeat, and gets no
-    /// response.
+    /// A page of keys, each with the sender's finished version of its text, if any. This is a
+    /// heartbeat, and gets no response.
     Versions(Vec<(u64, Tag)>),
 }
 
@@ -46,9 +50,13 @@ pub enum Answer {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Phase {
+    /// Asks for the newest version. Holds the highest one so far.
     Newest(Tag),
+    /// Stores the pieces of this version, which has this text.
     Store(Tag, String),
+    /// Reports this version as finished. Keeps the text, in case the operation restarts.
     Finish(Tag, String),
+    /// Fetches this version. Holds the pieces so far, by their indices.
     Fetch(Tag, BTreeMap<usize, Piece>),
 }
 
@@ -98,8 +106,9 @@ impl Operation {
         })
     }
 
-    /// Restarts the operation without the responses so far. A version that was begun stays the
-    /// same, since some nodes may have it, and the new keepers need their pieces.
+    /// Restarts the operation without the responses so far, after the set of keepers has changed. A
+    /// version that was begun stays the same, since some nodes may have it. Its pieces are stored
+    /// again, because a node that has just become a keeper needs its own.
     pub(super) fn restart(self) -> Self {
         let step = match self.step {
             Phase::Newest(_) | Phase::Fetch(..) => Phase::Newest(Tag::default()),
@@ -141,7 +150,8 @@ impl Operation {
     }
 
     /// Returns the next step, once it is known. A write names its new version by `writer` and
-    /// `round`.
+    /// `round`. The round identifies the writer's current question, so concurrent writes of one
+    /// node get different versions.
     pub(super) fn next_phase(
         &self,
         code: Code,
@@ -169,12 +179,15 @@ impl Operation {
             }
             (Phase::Store(tag, text), _) => self.enter(Phase::Finish(*tag, text.clone())),
             (Phase::Finish(..), _) => NextPhase::Done(None),
+            // Wait until there are enough pieces to restore the text.
             (Phase::Fetch(_, pieces), _) if pieces.len() < code.data => return None,
             (Phase::Fetch(tag, pieces), _) => {
                 let text = code.join(pieces);
                 match (self.request, text) {
                     // A repair stores the pieces of the same version again.
                     (None, Some(text)) => self.enter(Phase::Store(*tag, text)),
+                    // `text` is `None` if the pieces do not fit together, as after a seeded bug.
+                    // The read then returns nil.
                     (_, text) => NextPhase::Done(text),
                 }
             }

@@ -1,8 +1,12 @@
-//! Paces a node's work: how many texts it repairs at once, and how soon it repeats a question.
+//! Paces a node's work: how many values (*texts*) it repairs at once, and how soon it repeats an
+//! unanswered message (a *question*) to the nodes that store the coded *pieces* of a text.
 //!
-//! With large texts, repairs and repetitions would fill the links, and clients would wait behind them
-//! until they time out. A node does not know the size of a text that it lacks, so it goes by the
-//! largest piece that it has had.
+//! With large texts, repairs and repetitions would fill the links, and clients would wait behind
+//! them until they time out. A node does not know the size of a text that it lacks, so it goes by
+//! the largest piece that it has had.
+//!
+//! The constants are those of a server. `batch_length` lowers them in models that ask for small
+//! batches.
 
 use tribunal_own::Setup;
 use tribunal_own::limits::batch_length;
@@ -30,7 +34,8 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn note_piece(&mut self, piece: &[u8], setup: &Setup) {
-        // The releases that compared no versions had no pacing either.
+        // `NEVER_COMPARES` restores the behaviour of releases up to 0.5.0, which had no pacing
+        // either.
         if !setup.has_bug(NEVER_COMPARES) {
             self.units = self
                 .units

@@ -1,4 +1,5 @@
-//! The pieces of a text on one node.
+//! The pieces of a text on one node. A *text* is a stored value, and its *pieces* are the
+//! erasure-coded fragments that the nodes keep.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +14,10 @@ use super::code::Piece;
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub struct Tag {
+    /// One more than the number of the newest version that the writer found.
     pub(super) number: u64,
     pub(super) writer: NodeId,
+    /// Identifies the write on its node, so that the node's concurrent writes get different tags.
     pub(super) round: Round,
 }
 
@@ -22,6 +25,8 @@ pub struct Tag {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StoredPiece {
     checksum: u32,
+    /// The piece. `Bulk` data is stored outside the journal, and can come back damaged after a
+    /// restart.
     bytes: Bulk,
 }
 
@@ -67,7 +72,8 @@ impl PieceStore {
         self.finished != Tag::default() || !self.kept.is_empty()
     }
 
-    /// Returns whether a second write has finished.
+    /// Returns whether a second write has finished. The file system `files` writes each chunk once,
+    /// and frees it with a second write.
     pub(super) fn is_overwritten(&self) -> bool {
         self.finished.number > 1
     }

@@ -1,4 +1,12 @@
-//! The properties of the pieces. The object checks the answers to clients separately.
+//! The properties of the erasure-coded store's disks. Its responses to clients are checked
+//! separately, for linearizability.
+//!
+//! Each value, or *text*, is split into coded *pieces*, one for each node that stores data (a
+//! *keeper*). A *shelf* has one node's pieces of one text. A version is *finished* once a quorum
+//! has a piece of it.
+//!
+//! `durable` returns a node's disk, and `believed` its state in memory. `shown` returns that state
+//! only if no output of the node still waits for the disk.
 
 #![expect(
     clippy::disallowed_types,
@@ -101,6 +109,7 @@ fn same_keepers(
         let keepers = shown.keepers(model.setup_of(node));
         Some((shown.members.held().changes, keepers))
     };
+    // `before` and `since` are the numbers of membership changes that the two nodes know.
     match (has(one), has(other)) {
         (Some((before, keepers)), Some((since, others)))
             if before == since && keepers != others =>

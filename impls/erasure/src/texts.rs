@@ -31,7 +31,9 @@ impl Object for Text {
         }
     }
 
-    /// Returns writes whose texts differ in every piece.
+    /// Returns the sample write with this number, for models. The store cuts a text into one piece
+    /// for each node. The number is repeated throughout the text, so that two samples differ in
+    /// every piece.
     fn change(number: u64) -> TextCall {
         TextCall::Write(format!("{} ", number + 1).repeat(8))
     }
