@@ -6,6 +6,7 @@ use tribunal_own::{Bug, Fix, LEFT_BEHIND, Protocol};
 
 const LINEARIZABILITY: &str = "Linearizability";
 
+/// A bug of an earlier release. The number must differ from those of the embedded store's bugs.
 pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
 
 pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
@@ -13,6 +14,8 @@ pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
 /// The bug of an unlimited queue, which the file system shares with its store of chunks.
 pub(super) const NEVER_REFUSES: LaterBug = Erasure::FIXES[3].bug;
 
+/// The fixes that changed the behaviour after a release. `since` is the first version of the trace
+/// format with the fix. An older trace is checked with the bug turned on.
 pub(super) const FIXES: &[Fix] = &[
     Erasure::FIXES[0],
     Erasure::FIXES[1],
@@ -25,6 +28,7 @@ pub(super) const FIXES: &[Fix] = &[
     },
 ];
 
+/// The catalogue. `hosts: &["simulate"]` marks a bug that only the seeds of `simulate` find.
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "names-before-chunks",

@@ -35,9 +35,9 @@
 //! System" (2003). A read can fail if its file is deleted meanwhile. A folder cannot be moved into
 //! itself.
 //!
-//! A chunk is freed when its file is deleted or its append fails. After a crash, the node that wrote
-//! a chunk frees it if no file has it. That needs the node to return, and to be one of the `keepers`.
-//! A freed chunk leaves a few bytes on each node.
+//! A chunk is freed when its file is deleted or its append fails. After a crash, the node that
+//! wrote a chunk frees it if no file has it. That needs the node to return, and to be one of those
+//! that store pieces (the setting `keepers`). A freed chunk leaves a few bytes on each node.
 //!
 //! To stay small, most searches keep the log and the chunks on one node. `simulate` and `run` use the
 //! whole system.
@@ -85,7 +85,7 @@ use self::tree::{DELETED, FOLDERS, REMOVED, Tree, TreeCall, TreeReturn};
 use tribunal_erasure::texts::TextCall;
 use tribunal_erasure::{self as erasure, Erasure, KEEPERS, PARITY, PATIENCE, tolerated_failures};
 
-/// Each key has its own tree.
+/// Independent trees of paths. Every request has a numeric key that selects its tree.
 type Namespaces = Keyed<Namespace>;
 type NameStore = Replicated<Namespaces>;
 type StoreCall = KeyedCall<NameCall>;
@@ -138,6 +138,8 @@ impl Disk for Durable {
         }
     }
 
+    /// The pieces of chunks are *bulk* data: they lie outside the journal, where a disk may damage
+    /// them.
     const HAS_BULK: bool = true;
 
     fn damage(&mut self) -> bool {
@@ -193,6 +195,8 @@ pub struct Files {
     asked: u64,
     /// The open calls to the chunks: the job, and the place in the file.
     waits: BTreeMap<RequestId, (u64, usize)>,
+    /// The state of the search for orphaned chunks. `HashedIfSet` leaves a default value out of the
+    /// node's hash, so that traces of earlier releases still match.
     sweep: HashedIfSet<Sweep>,
 }
 
@@ -212,7 +216,7 @@ impl Files {
     /// and a counter.
     fn new_chunk(&mut self, text: &str, host: &mut Host<'_, Self>) -> Chunk {
         // The counter begins at 1 again after a restart, so the first chunk saves a new start
-        // number.
+        // number. `host.is` returns whether the seeded bug of this name is turned on.
         if self.written == 0 && !host.is("chunks-named-again") {
             self.starts += 1;
             host.save(Saved::Started);
@@ -252,6 +256,7 @@ impl Files {
             self.end_append(request, &outcome, host);
 
             match outcome {
+                // The log has produced the complete response for the client.
                 Outcome::Ok(NameReturn::Told(reply)) => host.answer(request, reply),
                 Outcome::Ok(NameReturn::Chunks(chunks)) => self.read_chunks(request, chunks, host),
                 Outcome::Ok(NameReturn::Deleted(chunks)) => {
@@ -262,6 +267,7 @@ impl Files {
                 }
                 Outcome::Never(why) => host.refuse(request, &why),
                 Outcome::Unknown(why) => host.doubt(request, &why),
+                // The log never redirects: it forwards calls to its leader itself.
                 Outcome::Redirect(_) => {}
             }
         }
@@ -289,12 +295,16 @@ impl Files {
             let Some((job, place)) = self.waits.remove(&id) else {
                 continue;
             };
+            // Every call ends with `Ok`. An embedded store never refuses a request, and repeats it
+            // until it succeeds.
             let Outcome::Ok(held) = outcome else { continue };
             match self.jobs.get_mut(&job) {
                 // The chunk is stored, so the file may now refer to it.
                 Some(FileTask::Writing(..)) => {
                     if let Some(FileTask::Writing(request, call)) = self.jobs.remove(&job) {
                         if host.is("answers-before-the-name") {
+                            // `Behind` reports the offset of the appended text, which this bug does
+                            // not know yet.
                             host.answer(request, TreeReturn::Behind(0));
                         }
                         self.call_names(request, call, host);
@@ -453,6 +463,7 @@ impl Protocol for Files {
                 let has =
                     |node, chunk: &Chunk| cluster.durable(node).chunks.has_finished(chunk.key);
                 let is_there = |chunk: &&Chunk| cluster.nodes().any(|node| has(node, chunk));
+                // `shown` skips the nodes whose outputs still wait for their disks.
                 let known = cluster.nodes().filter_map(|node| cluster.shown(node));
                 let mut chunks = known.flat_map(|node| {
                     let trees = node.names.held().values();
@@ -477,11 +488,14 @@ impl Protocol for Files {
         QUEUE_LIMIT,
         BATCH_LIMIT,
     ];
+    /// The behaviour that no search or seed reaches, for the report of a valid check.
     const UNSEARCHED: Option<&'static str> = Some(
         "calls so large that their repetition must wait, reads that fill a queue with their bytes",
     );
     const STORED_SETTINGS: &'static [Setting] = &[PARITY, KEEPERS, LOG];
 
+    /// Returns the precautions for a node that may have lost its data folder. They are stricter
+    /// with `log=0`, where one node keeps the log and can answer clients without any peer.
     fn folder_guard(setup: &Setup) -> FolderGuard {
         if setup.bug == Some(TRUSTS_EMPTY_FOLDER) {
             return FolderGuard::Off;
@@ -499,13 +513,14 @@ impl Protocol for Files {
             let bounds = bounds.with(Limit::Operations, operations);
             bounds.with(Limit::Reads, reads)
         };
+        // These constants say at which of the sample calls in `Tree::change` the clients begin.
         let folders = beginning_with::<Self>(FOLDERS, bounds(2, 3, 0));
         let removed = beginning_with::<Self>(REMOVED, bounds(2, 3, 0));
         let deleted = beginning_with::<Self>(DELETED, bounds(2, 2, 1));
         let raft = bounds(2, 1, 1).with_setting(Self::SETTINGS, LOG.name, 1);
         let copies = bounds(2, 1, 1).with(Limit::Duplicates, 1);
-        // These settings change nothing with one keeper and without timers, but they make seeds use
-        // these values too.
+        // These settings change nothing with one keeper and without timers. They are here for
+        // `simulate`, whose seeds choose among the values that the predefined searches use.
         let set = |bounds: Bounds, setting: Setting, value| {
             bounds.with_setting(Self::SETTINGS, setting.name, value)
         };
@@ -530,10 +545,13 @@ impl Protocol for Files {
         ]
     }
 
+    /// Returns whether the nodes in `core`, which are up and connected, must serve clients with the
+    /// default parity.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         tolerated_failures(cluster.size()) >= cluster.size() - core.len()
     }
 
+    /// Returns whether `core` is also enough with the actual settings of `parity` and `keepers`.
     fn is_enough(setup: &Setup, core: &[NodeId]) -> bool {
         Erasure::is_enough(setup, core)
     }
@@ -554,6 +572,8 @@ impl Protocol for Files {
         self.names.leads()
     }
 
+    /// Returns the node's position in the log and a digest of its names, which runs compare between
+    /// nodes.
     fn copy(&self) -> Option<(u64, u64)> {
         self.names.copy()
     }

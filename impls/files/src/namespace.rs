@@ -25,7 +25,8 @@ pub enum NameCall {
     MakeFolder(String),
     /// Append a chunk to a file, which is created if it does not exist.
     Append(String, Chunk),
-    /// Replace the chunks of a file.
+    /// Replace the chunks of a file. Only seeded bugs use this. One of them uses it to append, so
+    /// the response is that of appending the last chunk.
     Replace(String, Vec<Chunk>),
     /// Return the chunks of a file.
     Look(String),
@@ -185,6 +186,7 @@ impl Object for Namespace {
         names.execute(call, setup.bug)
     }
 
+    /// Returns the sample call with this number, for models of this object.
     fn change(number: u64) -> NameCall {
         let (key, length) = (number, 1);
         NameCall::Append("a".to_owned(), Chunk { key, length })

@@ -1,9 +1,13 @@
 //! Frees *orphans*: chunks that no file has (Ghemawat, Gobioff and Leung 2003, §4.4).
 //!
 //! An append can fail after its chunk is written, and a node can crash in the middle of an append
-//! or a delete. Only the node that wrote a chunk can add it to a file. So that node knows when this
-//! can no longer happen: the append has ended, or belongs to an earlier start whose calls are all
-//! in the node's copy of the names.
+//! or a delete. Only the node that wrote a chunk can add it to a file, through the *names*: the
+//! replicated log of paths and their chunks. So that node knows when this can no longer happen.
+//! Either the append has ended, or it dates from before a restart, and the node's copy of the names
+//! has all calls from that time.
+//!
+//! A chunk is written once, and freed by a second write. The field `sweep` is wrapped in
+//! `HashedIfSet`, hence `sweep.0`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +35,9 @@ pub(super) struct Sweep {
 }
 
 impl Files {
-    /// Replaces a chunk with an empty text. The store cannot forget a key, or a late piece would
-    /// bring it back.
+    /// Replaces a chunk with an empty text. The store cannot forget a key, or a delayed message of
+    /// the first write would bring the chunk back. `NO_JOB` says that no request waits for the
+    /// outcome.
     pub(super) fn free(&mut self, chunk: u64, host: &mut Host<'_, Self>) {
         self.call_chunk(NO_JOB, chunk, TextCall::Write(String::new()), host);
     }
@@ -44,7 +49,8 @@ impl Files {
         outcome: &Outcome<NameReturn>,
         host: &mut Host<'_, Self>,
     ) {
-        // After an unknown outcome, a file may have the chunk. A later sweep decides.
+        // `Behind` is the response to a successful append, so a file has the chunk. After an
+        // unknown outcome, a file may have it too, and a later sweep decides.
         let may_be_named = matches!(
             outcome,
             Outcome::Ok(NameReturn::Told(TreeReturn::Behind(_))) | Outcome::Unknown(_)
@@ -72,10 +78,13 @@ impl Files {
         // The keys of this node's chunks have its id in their highest byte.
         let first = u64::from(host.id().0) << OWNER_SHIFT;
         let own = first..=first + ((1 << OWNER_SHIFT) - 1);
+        // This node's chunks that have not been freed.
         let written = self.chunks.texts_not_overwritten(own);
         let freed_max = batch_length(FREED_MAX, host.setup());
         let orphans = Vec::from_iter(written.filter(|it| !in_use.contains(it)).take(freed_max));
 
+        // Estimate the work of this sweep: the chunks in use or, if they are more, those that the
+        // node has written since its start.
         let looked_at = in_use.len().max(self.written as usize);
         self.sweep.0.beats_to_wait = looked_at / batch_length(CHUNKS_PER_BEAT, host.setup());
         // A call from before a restart may still name these chunks, so update the copy first.
@@ -109,6 +118,7 @@ pub(super) fn disks_have_the_chunks_of_files(
     model: &Model<Files>,
     cluster: &Cluster<Files>,
 ) -> Judgement {
+    // `believed` returns a node's state in memory, even while its outputs wait for its disk.
     let nodes = cluster.nodes().map(|node| cluster.believed(node));
     let newest = nodes.max_by_key(|node| node.names.applied());
     let named = newest.map(|node| node.named_chunks()).unwrap_or_default();
@@ -119,7 +129,8 @@ pub(super) fn disks_have_the_chunks_of_files(
         return Err(format!("a file has chunk {chunk:x}, which was freed"));
     }
 
-    // A node that keeps no pieces cannot list the chunks that it wrote before a crash.
+    // Only the first `keepers` nodes store pieces, or all if that setting is 0. Any other node
+    // cannot list the chunks that it wrote before a crash.
     let keepers = u64::from(model.setup_of(NodeId(1)).setting(KEEPERS.name));
     let is_of_keeper = |chunk: &&u64| keepers == 0 || *chunk >> OWNER_SHIFT <= keepers;
     match stored.difference(&named).find(is_of_keeper) {

@@ -9,7 +9,9 @@ use tribunal_own::Object;
 #[derive(Clone, Copy, Debug)]
 pub enum Tree {}
 
-/// The number of the first change that concerns folders.
+/// The number of the first change that concerns folders. The *changes* are the sample calls of
+/// `Tree::change`, which a model's clients send in order. A search can begin at any of these
+/// numbers.
 pub(super) const FOLDERS: u8 = 3;
 /// The number of the first change that creates and deletes files.
 pub(super) const REMOVED: u8 = 6;
@@ -178,13 +180,15 @@ impl Object for Tree {
         }
     }
 
-    /// Returns conflicting calls, in threes: append and rename; folders; create and delete.
+    /// Returns the sample call with this number, from a cycle of 16. Neighbours conflict: 0 to 2
+    /// append and rename, 3 to 5 concern folders, and 6 to 8 create, delete and list. The rest mix
+    /// these calls.
     fn change(number: u64) -> TreeCall {
         let text = format!("{} ", number + 1);
         let [a, b, folder, inside] = ["a", "ab", "f", "f/a"].map(str::to_owned);
         let rename = |from, to| TreeCall::Rename { from, to };
 
-        // Every second round has calls that must fail: a missing folder, the root, and the wrong
+        // Every second cycle has calls that must fail: a missing folder, the root, and the wrong
         // kind of entry.
         let has_failures = number / 16 % 2 == 1;
         match number % 16 {
