@@ -1,13 +1,18 @@
-//! The seeded bugs of the store. Each is a guarded expression at the rule that it breaks.
+//! The seeded bugs of the multi-version store. Each is a condition in the store's code that breaks
+//! one rule while the bug is turned on.
 
 use tribunal_own::later_bugs::LaterBug;
 use tribunal_own::{Bug, Fix};
 
 const ISOLATION: &str = "Snapshot Isolation";
 
+// Bugs of earlier releases. A `LaterBug` has a name, and a number that must be unique within the
+// protocol.
 pub(super) const FORGETS_COMMITS: LaterBug = LaterBug::new(10, "reads-right-after-a-restart");
 pub(super) const FORGETS_READS: LaterBug = LaterBug::new(11, "reader-starts-afresh");
 
+/// The fixes that changed the store's behaviour after a release. `since` is the first version of
+/// the trace format with the fix. An older trace is checked with the bug turned on.
 pub(super) const FIXES: &[Fix] = &[
     Fix {
         bug: FORGETS_COMMITS,

@@ -1,14 +1,14 @@
 //! A multi-version store with snapshot isolation.
 //!
 //! Every node has a copy of the store, and answers read-only transactions from it at once. A
-//! transaction that writes goes into a replicated log, which also provides the timestamps. Every
-//! node executes it on the snapshot with which it began, and aborts it if one of its keys has been
-//! written since (the first committer wins). After a crash, a node continues from its snapshot
-//! (Elnikety, Zwaenepoel and Pedone, "Database Replication Using Generalized Snapshot Isolation",
-//! 2005). Its log entry names that snapshot: the last commit that the receiving node knew.
+//! transaction that writes goes into a replicated log, which also provides the timestamps. The log
+//! entry names the transaction's snapshot: the last commit that the receiving node knew. Every node
+//! executes the transaction on that snapshot, and aborts it if one of its keys has been written
+//! since (the first committer wins). See Elnikety, Zwaenepoel and Pedone, "Database Replication
+//! Using Generalized Snapshot Isolation", 2005.
 //!
-//! A restarted node does not know how old its copy is. So it sends all transactions through the
-//! log, until its copy has applied the first of them.
+//! After a crash, a node does not know how old its copy is. So it sends all transactions through
+//! the log, until its copy has applied the first of them.
 //!
 //! The store demonstrates what snapshot isolation allows (Berenson et al., "A Critique of ANSI SQL
 //! Isolation Levels", 1995), with short transactions on numbers and lists.
@@ -120,8 +120,11 @@ pub struct Mvcc {
     /// The remaining operations of each split transaction, and its results so far. Only the seeded
     /// bug `commits-in-two-records` splits transactions.
     halves: Vec<(RequestId, Vec<Operation>, Vec<OpResult>)>,
+    /// The transactions that span requests. `HashedIfSet` leaves a default value out of the node's
+    /// hash, so that traces of earlier releases still match.
     open: HashedIfSet<OpenTransactions>,
-    /// True if the node has saved a start only because it has shown its copy to a reader.
+    /// True if the node has written `Saved::Started` only because it has served a reader. After a
+    /// restart, that record makes the node distrust its copy.
     has_noted_reader: HashedIfSet<bool>,
     stepwise: HashedIfSet<StepwiseClients>,
 }
@@ -163,6 +166,8 @@ impl Mvcc {
                 Outcome::Ok(StoreResult::Aborted(why)) => {
                     self.reply(request, Reply::Aborted(why), host)
                 }
+                // No client waits for a vacuum. The log never redirects: it forwards calls to its
+                // leader itself.
                 Outcome::Ok(StoreResult::Vacuumed) | Outcome::Redirect(_) => {}
                 Outcome::Never(why) => self.reply(request, Reply::Refused(why), host),
                 Outcome::Unknown(why) => self.reply(request, Reply::Unknown(why), host),
@@ -177,6 +182,7 @@ impl Mvcc {
     }
 
     fn on_committed(&mut self, request: RequestId, seen: Vec<OpResult>, host: &mut Host<'_, Self>) {
+        // This bug restores the behaviour of 0.5.0, whose hashes included `former_watch`.
         if host.setup().has_bug(FORGETS_COMMITS) {
             self.former_watch.0 = self.store.held().now();
         }
@@ -197,6 +203,8 @@ impl Mvcc {
 
     /// Returns whether the copy has all commits that this node has ever reported.
     fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
+        // After a restart, the copy is known to show the node's earlier calls only once a new call
+        // has been applied.
         self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
     }
 
@@ -285,6 +293,7 @@ impl Protocol for Mvcc {
             let behind = u64::from(host.is("reads-what-has-settled"));
             let begun = versions.now().saturating_sub(behind);
             self.former_watch.1 |= begun < self.former_watch.0;
+            // The last argument of `run` is a seeded bug, and none applies here.
             return match versions.run(&operations, begun, None) {
                 Ok((seen, _)) => host.answer(request, Committed(seen)),
                 Err(why) => host.abort(request, why),
@@ -346,6 +355,8 @@ impl Protocol for Mvcc {
     const UNSEARCHED: Option<&'static str> = Some("calls so large that their repetition must wait");
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 
+    /// A node answers reads by itself. So if it may have lost its data folder, it refuses clients
+    /// until a peer has accepted it.
     fn folder_guard(_: &Setup) -> FolderGuard {
         FolderGuard::HoldsClients
     }
@@ -362,6 +373,8 @@ impl Protocol for Mvcc {
         let three = bounds(3, 2);
         let vacuum = bounds(2, 3).with_setting(Self::SETTINGS, KEEP.name, 0);
         let reader = bounds(2, 1).with(Limit::Crashes, 1).with(Limit::Reads, 2);
+        // `NUMBERS` makes the clients begin at the sample transactions on a number, instead of
+        // those on lists.
         let stepwise = beginning_with::<Self>(NUMBERS, bounds(2, 2)).with(Limit::Timers, 5);
         let stepwise = stepwise.with_setting(Self::SETTINGS, STEPWISE.name, 1);
         let raft = bounds(3, 1).with_setting(Self::SETTINGS, LOG.name, 1);

@@ -1,7 +1,11 @@
 //! Transactions that span requests.
 //!
-//! Such a transaction lives in the memory of one node: a snapshot, and the writes so far. Its commit
-//! is the same entry in the log as that of a transaction in one request.
+//! Such a transaction lives in the memory of one node: a snapshot, and the writes so far. Its
+//! commit is the same entry in the log as that of a transaction in one request.
+//!
+//! The node keeps these transactions in its field `open`, which is wrapped in `HashedIfSet`, hence
+//! `open.0`. The two limits below are those of a server. `queue_length` lowers them in models that
+//! ask for short queues.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -24,7 +28,8 @@ const WRITES_MAX: usize = 1024;
 pub(super) struct OpenTransactions {
     /// The open transactions, oldest first.
     all: VecDeque<OpenTransaction>,
-    /// Requests to begin that wait until the copy has caught up after a restart.
+    /// Requests to begin that wait until the node's copy of the store has caught up after a
+    /// restart.
     pub(super) awaiting_log: BTreeSet<RequestId>,
 }
 
@@ -75,6 +80,7 @@ impl Mvcc {
             self.store
                 .on_request(request, StoreCommand::Commit { begun, operations }, host);
 
+        // `Outcome::Never` means that the call has not taken effect, and never will.
         let is_refusal =
             |(id, outcome): &(RequestId, _)| *id == request && matches!(outcome, Outcome::Never(_));
         if !outcomes.iter().any(is_refusal) {
@@ -91,6 +97,8 @@ impl Mvcc {
             return self.submit(request, Vec::new(), host);
         }
 
+        // The client is about to read this copy, so reads after a restart must not show an older
+        // one.
         self.note_reader(host);
         let all = &mut self.open.0.all;
         if all.len() == queue_length(OPEN_MAX, host.setup()) {
@@ -124,6 +132,7 @@ impl Mvcc {
         } else if open.writes.len() > writes_max {
             Err(format!("a transaction has at most {writes_max} writes"))
         } else {
+            // The last argument is a seeded bug, and none applies here.
             versions.run(&all, open.begun, None)
         };
 

@@ -1,4 +1,5 @@
-//! The properties of the store. They limit how old a snapshot may be.
+//! The properties of the multi-version store, which limit how old a snapshot may be. Every node has
+//! a *copy* of the store, which follows a replicated log and may lag behind it.
 
 use tribunal_own::objects::transactions::{Committed, OpResult, Operation, Transaction, Value};
 use tribunal_own::replicated::LOG;
@@ -24,6 +25,7 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
             "No Way Back",
             "neither the last commit of a copy nor the oldest one that can be read ever decreases",
             |_, before, after| {
+                // `held` returns the node's copy. `before` is `None` if the node has just started.
                 let (old, new) = (before.unwrap_or(after).store.held(), after.store.held());
                 match new.now() >= old.now() && new.vacuumed() >= old.vacuumed() {
                     true => Ok(()),
@@ -46,6 +48,8 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
                 },
                 to: |model, cluster| are_in_sync(model, cluster) == Some(true),
                 goal: "where all nodes have the same copy",
+                // The path to the goal has the same budgets as the search. It restarts no stopped
+                // node (`repairs`), and it must exist.
                 grant: |bounds| bounds,
                 repairs: false,
                 exists: true,
@@ -139,10 +143,12 @@ fn is_missed(
 /// Returns whether all nodes have the same position in the log. Returns `None` while a node waits
 /// for its disk, or if Raft keeps the log, because Raft has its own checks.
 fn are_in_sync(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Option<bool> {
+    // `log=1` replicates the log by Raft. With `log=0`, only n1 keeps it.
     let is_raft = model.bounds().setting(Mvcc::SETTINGS, LOG.name) > 0;
     if is_raft {
         return None;
     }
+    // `shown` returns `None` while the node's outputs wait for its disk.
     let applied = |node| Some(cluster.shown(node)?.store.applied());
     let all: Option<Vec<u64>> = cluster.running().map(applied).collect();
     Some(all?.windows(2).all(|two| two[0] == two[1]))

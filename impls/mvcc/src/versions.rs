@@ -119,6 +119,8 @@ impl Versions {
             Ok(ran) => ran,
             Err(why) => return StoreResult::Aborted(why),
         };
+        // The number of written keys that the check for conflicts skips. Only a seeded bug skips
+        // any.
         let unseen = match bug {
             Some("looks-at-one-key") => writes.len().saturating_sub(1),
             _ => 0,
@@ -178,6 +180,8 @@ impl Object for Versions {
         state.execute(call, setup.bug)
     }
 
+    /// Returns the sample call with this number, for models of this object. All samples append to
+    /// one key from the first snapshot, so they conflict.
     fn change(number: u64) -> StoreCommand {
         let (key, value) = (1, number as i64);
         StoreCommand::Commit {
