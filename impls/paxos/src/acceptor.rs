@@ -1,4 +1,5 @@
-//! The acceptor: promises and accepted values (PMS §2.2).
+//! The acceptor: promises and accepted values (§2.2 of Lamport's "Paxos Made Simple", cited as
+//! PMS).
 //!
 //! P1a: a value is accepted unless a higher ballot was promised; lower ballots were refused before
 //! they get here. Promises and accepted values are durable before the acceptor reports them (PMS
@@ -32,7 +33,7 @@ impl Paxos {
             return;
         }
 
-        // The holder of a lease relies on this node to promise nothing to others.
+        // A node that has granted a lease promises no ballot of another node until the lease ends.
         if ballot > self.promised && self.is_bound_against(ballot.node, step) {
             return;
         }
@@ -60,6 +61,8 @@ impl Paxos {
         // for all of them.
         let mut base = self.log.base();
         if self.log.from(slot).nth(count).is_some() {
+            // `base` is normally the last compacted slot. This special value says that more pages
+            // follow.
             base = MORE_PAGES;
             step.outputs.set_timer(Timer::Election, Span::Election);
         }
@@ -106,7 +109,8 @@ impl Paxos {
         let end = first + commands.len() as u64;
         if end <= decided + 1 && before < self.decided && self.decided < decided {
             // All slots of this message were already decided, so it answers a fetch. The node has
-            // made progress, but is still behind: fetch more.
+            // made progress, but is still behind: fetch more. The next reply is probably as many
+            // bytes long as this one, so allow it time before asking again.
             self.expect_answer_like(commands.weight(), step.config);
             self.fetch_from(from, step);
         }
@@ -136,7 +140,8 @@ impl Paxos {
         }
     }
 
-    /// Accepts values as a single fact. Within a ballot, repeated values are equal (PMS §2.2, P2).
+    /// Accepts values, and saves them in one record, so that a crash keeps all or none. Within a
+    /// ballot, repeated values are equal (PMS §2.2, P2).
     pub(super) fn accept(
         &mut self,
         ballot: Ballot,
@@ -156,6 +161,7 @@ impl Paxos {
 
         let commands = commands[(start - first) as usize..].to_vec();
         self.log.accept(ballot, start, &commands);
+        // A leader must not count itself for these slots until this step's records are durable.
         step.slots.extend(new);
         step.records.push(Record::Accept {
             ballot,

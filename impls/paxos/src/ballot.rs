@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::machine::NodeId;
 
 /// A ballot: a round, and the node that leads it. Ballots are ordered by round, then by node
-/// ("different proposers choose their numbers from disjoint sets of numbers", PMS §2.2).
+/// ("different proposers choose their numbers from disjoint sets of numbers": Lamport, "Paxos Made
+/// Simple", §2.2).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct Ballot {
     /// The round; 0 before the first.

@@ -1,6 +1,14 @@
 //! The seeded bugs of Multi-Paxos: the rule that each breaks, its source, and how to find it. Each
-//! bug is a single guarded expression in the protocol's code, which tests its variant of [`Wrong`],
-//! or its [`LaterBug`].
+//! bug is a single condition in the protocol's code, which tests its variant of [`Wrong`], or its
+//! [`LaterBug`].
+//!
+//! An entry that begins with a bare name has no variant. Either it is a `LaterBug`, which was added
+//! after `Wrong` was released, or it is a known mistake that is not implemented here and says "not
+//! shown".
+//!
+//! `hosts` lists the ways to find a bug. `STAGED` is a model whose disk writes take time, `RUN`
+//! uses real processes, and `SEEDS` the simulator. By default, any model finds a bug with
+//! `check_args`, and real processes find one with `run_args`.
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, SEEDS, STAGED, STAGED_AND_RUN, wrong_versions,
@@ -11,8 +19,8 @@ pub(crate) const RENEWS_LEASE: LaterBug = LaterBug::new(0, "lease-renewed-withou
 pub(crate) const FORGETS_LEASE: LaterBug = LaterBug::new(1, "lease-forgotten-in-new-ballot");
 pub(crate) const LATER_BUGS: &[LaterBug] = &[RENEWS_LEASE, FORGETS_LEASE];
 
-// These serve only to check old traces. They are not seeded bugs, because a model has neither sizes
-// nor delays.
+// These restore the behaviour of earlier releases, so that the traces of those releases can still
+// be replayed. They are not seeded bugs, because a model has neither sizes nor delays.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(2, "promise-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(3, "large-store-compacted-at-once");
 pub(crate) const FETCHES_BLINDLY: LaterBug = LaterBug::new(4, "heartbeat-repeats-long-fetch");

@@ -6,6 +6,11 @@
 //! ballot. The pages fit together, because an acceptor that has accepted anything since the first
 //! page refuses that ballot. The new leader then proposes the reported values again, a page at a
 //! time.
+//!
+//! The constants are those of a server. A model lowers them through `limits()`: `weight` for the
+//! size of a message, and `partial_weight` for a threshold that must stay below that size. The bugs
+//! `UNBOUNDED` and `FETCHES_BLINDLY` turn this flow control off, to replay traces of earlier
+//! releases.
 
 use super::bugs::{FETCHES_BLINDLY, UNBOUNDED};
 use super::{Config, Paxos, Slot};
@@ -16,7 +21,8 @@ use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh, count_within};
 pub(super) const MORE_PAGES: Slot = Slot::MAX;
 
 /// The slot of a `Prepare` that asks for nothing: its sender is still collecting the pages of other
-/// acceptors.
+/// acceptors. Like `MORE_PAGES`, it is a number that no real slot has, but it is used in another
+/// message.
 pub(super) const STILL_PREPARING: Slot = Slot::MAX;
 
 /// The weight from which a page counts as slow. A lighter page arrives before the other acceptors
@@ -50,8 +56,9 @@ impl Config {
         self.limits().partial_weight(REPEATED_BYTES)
     }
 
-    /// The maximum number of slots in a page. Small chunks make small pages, so that the short logs
-    /// of models take several pages too.
+    /// The maximum number of slots in a page. It is derived from `chunk_max`, the size of a
+    /// snapshot's chunks. With a model's 2, the square gives pages so small that its short logs
+    /// take several too. On a server, `batch_max` is the lower limit.
     pub(super) fn page_slots_max(&self) -> usize {
         if self.has_bug(UNBOUNDED) {
             return usize::MAX;
@@ -78,6 +85,7 @@ impl Paxos {
         if !config.has_bug(FETCHES_BLINDLY) {
             let limits = config.limits();
             let heartbeats = weight / limits.partial_weight(BYTES_PER_HEARTBEAT);
+            // `fetch_patience` counts the heartbeats that are left to wait.
             self.fetch_patience.0 = limits.count(PATIENCE_MAX).min(heartbeats as usize) as u8;
         }
     }

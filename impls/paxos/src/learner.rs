@@ -6,6 +6,8 @@
 //!
 //! A node that missed decisions fetches them from the leader, which proposes them again in its own
 //! ballot. So the node accepts them, and they are durable.
+//!
+//! PMS stands for Lamport's "Paxos Made Simple".
 
 use super::{Ballot, Command, Config, Lease, Message, Paxos, Slot, Step, Wrong};
 use tribunal_machine::machine::{Gate, NodeId};
@@ -23,7 +25,7 @@ impl Paxos {
         }
 
         let known = self.decided;
-        // Drop a partly received snapshot that ends at a decided slot: it is useless.
+        // `arriving` is a partly received snapshot. It is useless if it ends at a decided slot.
         self.arriving.take_if(|arriving| *arriving.head() <= known);
         self.compact_if_long(step);
     }
@@ -38,6 +40,8 @@ impl Paxos {
         let Command::Call(mut call) = command else {
             return Answer::Done;
         };
+        // If a snapshot is being copied step by step, save the old value that this call may
+        // overwrite.
         self.compactor.before_call(&self.store, &call);
 
         // The ticket lets the session recognise a retry, and repeat its response.
@@ -58,7 +62,8 @@ impl Paxos {
         self.on_leader_contact(from, ballot, step);
         self.learn(ballot, decided, step);
 
-        // Decided values are not proposed again unless a node asks (PMS §2.3).
+        // Decided values are not proposed again unless a node asks (PMS §2.3). Do not ask while the
+        // reply to the previous fetch may still be on its way.
         let must_ask = !self.awaits_answer() && self.decided < decided;
         if must_ask && !step.config.breaks(Wrong::LaggingNodeNeverAsks) {
             self.fetch_from(from, step);
@@ -75,6 +80,7 @@ impl Paxos {
     pub(super) fn fetch_from(&self, node: NodeId, step: &mut Step<'_>) {
         let (next, arrived) = (self.decided + 1, self.arrived());
         let fetch = Message::Fetch { next, arrived };
+        // A fetch promises nothing, so it need not wait for this node's disk.
         step.outputs.send_gated(node, fetch, Gate::Now);
     }
 
@@ -100,6 +106,7 @@ impl Paxos {
                 step.outputs.send_gated(from, accept, Gate::Now);
             }
         }
+        // Remember which slots the node still needs, so that a compaction keeps them.
         self.note_fetch(from, next, step.config);
     }
 }

@@ -1,5 +1,6 @@
-//! Leader leases: reads without a slot, which rely on clocks (Gray & Cheriton, "Leases", 1989; PMMC
-//! §4.2; Chandra, Griesemer & Redstone, "Paxos Made Live", 2007, §5.2).
+//! Leader leases: reads without a slot, which rely on clocks (Gray & Cheriton, "Leases", 1989; van
+//! Renesse & Altınbüken, "Paxos Made Moderately Complex", 2015, §4.2; Chandra, Griesemer &
+//! Redstone, "Paxos Made Live", 2007, §5.2).
 //!
 //! A follower grants its leader a lease: for this time, it promises no other ballot. While every
 //! quorum of phase 1 contains such a node, no other node can become leader, so the leader knows all
@@ -106,6 +107,7 @@ impl Paxos {
     /// Returns whether a lease prevents this node from promising a ballot of `node`. The lease
     /// belongs to the leader of the ballot that this node promised last.
     pub(super) fn is_bound_against(&self, node: NodeId, step: &Step<'_>) -> bool {
+        // `granted` is the end of the lease that this node has granted.
         step.clock < self.granted && node != self.promised.node
     }
 
@@ -164,8 +166,8 @@ impl Paxos {
 
         let grants = leadership.leases.values().chain([&self.granted.0]);
         let ends = grants.map(|until| until.saturating_sub(margin(length)));
-        // The lease ends when one of its grants does: the latest one before whose end it still
-        // holds.
+        // The lease can end only when one of its grants does. So try the last instant of each
+        // grant, and take the latest at which the lease still holds.
         ends.filter(|end| *end > 0 && self.holds_lease(config, Clock(end - 1)))
             .max()
     }

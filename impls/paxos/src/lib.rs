@@ -156,7 +156,8 @@ pub struct Config {
     /// The maximum number of values in a message to a lagging node.
     pub batch_max: usize,
     /// The maximum number of parts of a snapshot in a message. A promise has at most the square of
-    /// this number of values in a message, and no more than `batch_max`.
+    /// this number of values in a message, and no more than `batch_max`. So a model with small
+    /// chunks also sends its promises in several messages.
     pub chunk_max: usize,
     /// True if a leader steps down when it has not heard from a quorum for an election timeout.
     pub check_quorum: bool,
@@ -206,7 +207,9 @@ impl Config {
         self.bug == Some(rule)
     }
 
-    /// Returns whether `bug` is turned on. A `LaterBug` is encoded in `compact_keep`.
+    /// Returns whether `bug` is turned on. A `LaterBug` is a seeded bug that was added after
+    /// `Config` and `Wrong` were released. A new field or variant would break users' programs, so
+    /// it is a flag in the unused upper bits of `compact_keep`.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
@@ -295,7 +298,11 @@ pub struct Paxos {
     compactor: Compactor<Slot>,
     /// The snapshot that this node is receiving.
     arriving: Option<Arriving>,
-    /// The number of heartbeats that the node waits for the reply to a fetch, after a long reply.
+    /// The number of heartbeats that the node still waits before it asks again for missing
+    /// decisions. A large reply takes time to arrive.
+    ///
+    /// `HashedIfSet` leaves a default value out of the node's hash, so that traces of earlier
+    /// releases still match.
     fetch_patience: HashedIfSet<u8>,
     /// For each node that has fetched, the slot after which it needs the log. Used only with a
     /// large store.
@@ -577,6 +584,8 @@ impl Machine for Paxos {
         self.outstanding.drain(..count.min(self.outstanding.len()));
     }
 
+    /// Returns the precautions for a node that may have lost its data folder, and with it its
+    /// promises. Its peers refuse such a node, which is not enough if it is a quorum by itself.
     fn folder_guard(config: &Config) -> FolderGuard {
         let suffices = |phase| {
             config

@@ -100,7 +100,7 @@ impl Log {
         }
     }
 
-    /// Deletes all slots up to `base`.
+    /// Deletes all slots up to `base`, so that the log begins behind that slot.
     pub fn begin_behind(&mut self, base: Slot) {
         self.base = self.base.max(base);
         let accepted = Arc::make_mut(&mut self.accepted);

@@ -1,4 +1,5 @@
-//! The proposer: phase 1 once for all slots, then phase 2 slot by slot (PMS §2.2, §3; PMMC §2.2).
+//! The proposer: phase 1 once for all slots, then phase 2 slot by slot. See Lamport, "Paxos Made
+//! Simple" (PMS), §2.2 and §3, and van Renesse & Altınbüken, "Paxos Made Moderately Complex", §2.2.
 //!
 //! Invariant: a value is proposed in a slot only if no lower ballot can decide another one there.
 //! So a new leader proposes the value with the highest ballot that a quorum of phase 1 reports.
@@ -43,6 +44,9 @@ pub(super) struct Leadership {
     /// The requests that wait for a free slot.
     pub(super) waiting: VecDeque<(Command, RequestId)>,
     /// The values for the slots from `next` to `recovered`, which come before all waiting requests.
+    ///
+    /// `HashedIfSet` leaves a default value out of the node's hash, so that traces of earlier
+    /// releases still match.
     backlog: HashedIfSet<VecDeque<Command>>,
     /// For each acceptor that was sent a long repeated proposal, the number of heartbeats until the
     /// next repetition.
@@ -106,6 +110,7 @@ impl Paxos {
         self.follow(ballot, step);
         self.carried_lease.0 = lease_end;
         if config.breaks(Wrong::ProposerReusesBallotAfterRestart) {
+            // The promise is then not written to disk.
             step.promises = false;
         }
 
@@ -120,7 +125,9 @@ impl Paxos {
         step.send_peers(&Message::Prepare { ballot, from }, Gate::Durable);
     }
 
-    /// Handles a promise (phase 1b), or one page of it.
+    /// Handles a promise (phase 1b), or one *page* of it: a long promise comes in several messages.
+    /// `base` is the last slot that the sender has compacted, or `MORE_PAGES` if another page
+    /// follows.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -159,7 +166,8 @@ impl Paxos {
                 step.outputs.set_timer(Timer::Election, Span::Election);
             }
 
-            // Acceptors that have sent all their pages would otherwise begin a ballot of their own.
+            // A page of many bytes (`weight`) is slow to arrive. Tell the acceptors that have sent
+            // all their pages to keep waiting, or they would begin a ballot of their own.
             if step.config.is_slow_page(weight) {
                 for node in &preparing.promised_by {
                     let from = STILL_PREPARING;
@@ -213,6 +221,7 @@ impl Paxos {
         let recovered = last.max(self.decided);
 
         self.leader = Some(step.config.id);
+        // A leader installs no snapshot, so drop any that is partly received.
         self.arriving = None;
         self.role = Role::Leader(Leadership {
             next: first,
@@ -263,6 +272,7 @@ impl Paxos {
         }
         let page = backlog.drain(..count).map(|value| (value, None)).collect();
         if backlog.is_empty() {
+            // The backlog may have been huge after a restart, so free its memory.
             backlog.shrink_to_fit();
         }
         self.propose(page, step);
@@ -474,6 +484,8 @@ impl Paxos {
     /// Pauses the repetitions to `to` after a message of this weight. Repeating a long message at
     /// each heartbeat would fill a slow link with copies.
     fn rest_after_repeating(&mut self, to: NodeId, weight: u64, step: &Step<'_>) {
+        // `has_bug` is like `breaks`, for bugs without a variant of `Wrong`. `FETCHES_BLINDLY`
+        // restores the releases that repeated every long message at each heartbeat.
         let allowed = step.config.repeated_bytes();
         if let Role::Leader(leadership) = &mut self.role
             && weight > allowed

@@ -75,6 +75,8 @@ impl ServerMachine for Paxos {
         },
     ];
 
+    /// The fixes that changed the behaviour after a release. `since` is the first version of the
+    /// trace format with the fix. An older trace is checked with the bug turned on.
     const FIXES: &'static [Fix] = &[
         Fix {
             bug: FORGETS_LEASE,
@@ -103,6 +105,8 @@ impl ServerMachine for Paxos {
         },
     ];
 
+    /// Turns on a bug that was added after `Config` was released. That type cannot get a new field,
+    /// so the bug is a flag in the unused upper bits of `compact_keep`.
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
         // The releases with this bug had these limits.
@@ -118,6 +122,8 @@ impl ServerMachine for Paxos {
         vec![(QUORUMS, quorums.to_owned())]
     }
 
+    /// Builds the protocol's configuration from `role`, the options with which this node was
+    /// started.
     fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
         let settings = &role.settings;
         let members: BTreeSet<NodeId> = all_nodes(role).collect();
@@ -157,6 +163,8 @@ impl ServerMachine for Paxos {
         Ok(config)
     }
 
+    /// Returns whether the node's clock shows the time of day, which can be set. Only a seeded bug
+    /// uses such a clock.
     fn is_misled(config: &Config) -> bool {
         config.breaks(Wrong::LeaseOnWallClock)
     }

@@ -10,6 +10,9 @@
 //! Meanwhile, the sender keeps the slots that follow the snapshot: otherwise, the receiver would
 //! need the next snapshot, and never reach the log. On disk, such a snapshot is recorded as a
 //! *recipe*, which refers to the log instead of containing the data.
+//!
+//! Most seeded bugs are in `config.bug`. Later ones are flags in the upper bits of `compact_keep`,
+//! which `has_bug` tests and `unmarked` removes.
 
 use std::sync::Arc;
 
@@ -30,6 +33,8 @@ pub(super) type Arriving = snapshot::Arriving<Slot>;
 
 impl Paxos {
     pub(super) fn on_compact(&mut self, id: RequestId, step: &mut Step<'_>) {
+        // The base is the last deleted slot. If no later slot is decided, there is nothing to
+        // compact.
         let outcome = if self.decided == self.log.base() {
             Outcome::Never("nothing was decided since the last time".into())
         } else {
@@ -90,6 +95,8 @@ impl Paxos {
     /// Notes which slots `node` will need, after it has asked for the slots from `next` on.
     pub(super) fn note_fetch(&mut self, node: NodeId, next: Slot, config: &Config) {
         if self.compacts_gradually(config) {
+            // `lent` has the snapshot that the node is fetching, if any. It will then need the
+            // slots after that snapshot, whatever `next` is.
             let lent = self.lent.get(&node).map(|lent| lent.head);
             let after = lent.unwrap_or(next.saturating_sub(1));
             self.fetching.0.insert(node, after);
@@ -153,7 +160,9 @@ impl Paxos {
         }
 
         let before = self.arrived();
+        // The next chunk is probably as long as this one, so allow it time before asking again.
         self.expect_answer_like(chunk.parts.weight(), step.config);
+        // `false`: never join the parts of two different snapshots.
         if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, false) {
             self.install(snapshot, step);
             self.fetch_from(from, step);
@@ -169,6 +178,7 @@ impl Paxos {
     /// only one sender may start a new transfer.
     fn is_competing_transfer(&self, from: NodeId, chunk: &Chunk) -> bool {
         let source = match &self.role {
+            // A candidate fetches from the acceptor that has reported the latest snapshot.
             Role::Preparing(preparing) => Some(preparing.compacted.1),
             _ => self.leader,
         };

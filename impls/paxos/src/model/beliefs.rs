@@ -1,8 +1,10 @@
 //! Properties that check that a node's beliefs about other nodes are true. A false belief shows
 //! many steps before it does harm.
 //!
-//! A belief is compared with the other node's disk, since it must survive that node's restart. A
-//! restart of the believing node clears every field below, except `promised` and `granted`.
+//! A belief is compared with the other node's disk, since it must survive that node's restart. The
+//! table lists the fields of `Paxos` and of its roles that hold beliefs. The middle column says how
+//! each field is protected from a late message of an earlier ballot. A restart of the believing
+//! node clears every field, except `promised` and `granted`.
 //!
 //! | field | a reply of an earlier ballot | property |
 //! |---|---|---|
@@ -16,8 +18,10 @@
 //! | `decided` | is refused | Integrity, State Machine Safety |
 //! | `arriving`, `lent` | is used: a snapshot is the same in all ballots | Snapshot Integrity |
 //!
-//! The sender of a snapshot keeps no count of its chunks, and a read has no round: it takes a slot,
-//! or relies on the lease.
+//! "In seeds" means that only simulations check that property.
+//!
+//! Two beliefs that Raft has do not exist here. The sender of a snapshot keeps no count of its
+//! chunks. And a read needs no confirming heartbeats: it takes a slot, or relies on the lease.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::Phase;
@@ -55,6 +59,7 @@ pub(super) fn properties() -> [Property<PaxosSystem>; 4] {
                     only those that have accepted its proposal (ibid., §2.3)",
             check: Check::Cluster(acceptances_are_true),
         },
+        // A node is *bound* while it must not promise the ballot of any other node.
         Property {
             name: LEASES,
             about: "while a leader trusts a grant, the node that gave it is bound, and would be \
@@ -211,7 +216,8 @@ fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
         for (&granter, &until) in leadership.leases.iter() {
             has_joined(cluster, granter, node.promised)?;
 
-            // Skip the grants that the leader no longer trusts.
+            // Skip the grants that the leader no longer trusts. Check the others against the
+            // granting node's memory (`believed`) and its disk (`durable`).
             let wrong = if cluster.clock(id).0 + margin(length) >= until {
                 continue;
             } else if cluster.believed(granter).granted <= cluster.clock(granter) {

@@ -15,6 +15,8 @@ pub(super) fn node(machine: &Paxos, durable: &Durable) -> NodeCard {
     let log = machine.log();
     let mut cells = Vec::new();
     if log.base() > 0 {
+        // The compacted slots survive a crash if the disk has each of them, in its snapshot or
+        // still in its log.
         let is_durable =
             (durable.snapshot.head + 1..=log.base()).all(|slot| durable.log.get(slot).is_some());
         cells.push(LogCell::snapshot(log.base(), is_durable));

@@ -30,6 +30,7 @@ fn log(log: &Log) -> String {
     slots(log.base(), log.from(0))
 }
 
+/// Formats accepted values. "behind 5" means that the slots up to 5 are compacted.
 fn slots<'a>(base: Slot, accepted: impl Iterator<Item = (Slot, &'a Accepted)>) -> String {
     let slots =
         accepted.map(|(slot, it)| format!("{slot}:{} in {}", command(&it.command), it.ballot));
@@ -50,6 +51,7 @@ pub(super) fn command(command: &Command) -> String {
 pub(super) fn message(message: &Message) -> String {
     match message {
         Message::Prepare { ballot, from } => format!("prepare {ballot} from slot {from} on (1a)"),
+        // A long promise is sent in several messages. All but the last have this special `base`.
         Message::Promise {
             ballot,
             base: MORE_PAGES,

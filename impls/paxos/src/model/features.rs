@@ -1,5 +1,6 @@
-//! The bases and the features of Paxos's generated searches. A *base* is a minimal search. A
-//! *feature* is a setting or a kind of event, which generated searches add to the bases.
+//! The bases and the features of Paxos's generated searches. Next to the predefined searches, a
+//! check generates its own, by combining the two. A *base* is a minimal search, which may start
+//! `behind` a named prefix. A *feature* is a setting or a kind of event, which is added to a base.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::Phase;
@@ -14,11 +15,12 @@ use super::{
 };
 use crate::{Paxos, Role, margin};
 
-/// The settings of a real server. Servers have a window of 256; no search fills a window of 255
-/// either.
+/// The settings of a real server. The window is the number of slots that may be undecided at once.
+/// Servers allow 256, and a setting goes only up to 255, but no search fills either.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (WINDOW.name, u8::MAX)];
 
-/// The shortest useful lease, in ticks. A leader trusts it until its next tick.
+/// The shortest useful lease, in ticks: one more than the `margin` that a leader subtracts for
+/// clock drift. A leader trusts it until its next tick.
 const SHORTEST_LEASE: u8 = margin(0) as u8 + 1;
 
 const FULL_WINDOW: &str = "full-window";
@@ -33,7 +35,8 @@ pub(super) fn bases() -> Vec<Profile> {
         .with_setting(SETTINGS, LEASE.name, SHORTEST_LEASE);
     vec![
         Profile::new("pair", pair.with(Limit::Operations, 1)),
-        // Each node can lead without the other, as two of a larger cluster can.
+        // `PHASE_1` and `PHASE_2` set the sizes of the quorums. With a quorum of 1 in phase 1, each
+        // node can lead without the other, as two of a larger cluster can.
         Profile::new(
             "rivals",
             pair.with(Limit::Elections, 2)
@@ -71,6 +74,7 @@ pub(super) fn features() -> Vec<Feature> {
         of_writes(COMPACT_AFTER.name, 2)
             .setting(COMPACT_AFTER.name, 2)
             .setting(KEEP.name, 1),
+        // The value 0 makes every snapshot take several messages.
         Feature::named(CHUNK.name).setting(CHUNK.name, 0),
         low_limits::feature(),
     ]
@@ -84,8 +88,8 @@ fn with_lease(feature: Feature) -> Feature {
         .needing(Limit::Timers, 1)
 }
 
-/// Returns a feature that needs at least `least` writes. Its searches grow by further writes,
-/// because a prefix may have used some.
+/// Returns a feature that needs at least `least` writes. Its `event` is a write, so the generator
+/// can also try the feature with more writes. That matters because a prefix may have used some.
 fn of_writes(name: &str, least: u8) -> Feature {
     let mut feature = Feature::named(name).needing(Limit::Operations, least);
     feature.event = Some(Limit::Operations);
@@ -99,6 +103,7 @@ pub(super) fn shows_at(
     cluster: &Cluster<PaxosSystem>,
     id: NodeId,
 ) -> bool {
+    // `believed` returns the node's state in memory, even while its outputs wait for its disk.
     let node = cluster.believed(id);
     let leadership = match &node.role {
         Role::Leader(leadership) => Some(leadership),
@@ -131,6 +136,7 @@ pub(super) fn shows_at(
     } else if feature == CHUNK.name {
         node.arriving.is_some()
     } else {
+        // The other features have no test of their own, and always count as effective.
         true
     }
 }
@@ -140,6 +146,7 @@ pub(super) fn shows_at(
 fn has_failed_check(id: NodeId, node: &Paxos) -> bool {
     let ballot = node.promised;
     match &node.role {
+        // The flag is wrapped in `HashedIfSet`, hence `.0`.
         Role::Leader(leadership) => leadership.has_lost_quorum.0,
         Role::Follower => ballot.node == id && ballot.round > node.seen_round,
         Role::Preparing(_) => false,

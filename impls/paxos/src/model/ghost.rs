@@ -35,7 +35,8 @@ impl Voting for Ghost {
     }
 }
 
-/// Updates the ghost with one event of a node, and adds any violations to `broken`.
+/// Updates the ghost with one event of a node, and adds any violations to `broken`. A `Draft`
+/// copies the ghost when it is first written.
 pub(super) fn observe(
     system: &PaxosSystem,
     ghost: &mut Draft<'_, Ghost>,
@@ -54,6 +55,7 @@ pub(super) fn observe(
     let mut recorder = PaxosRecorder { system, ledger };
     match seen {
         NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
+        // The node has taken a step, and all its outputs have left, so its new state counts.
         NodeEvent::Shown {
             node,
             before,
@@ -173,6 +175,8 @@ impl PaxosRecorder<'_, '_> {
                     self.ledger
                         .learn(slot, command, node, "State Machine Safety");
                 }
+                // The slot is in a snapshot, so its value is gone. Check only that some value was
+                // chosen.
                 None if slot <= after.log().base() => self.ledger.learn_unseen(slot, node),
                 None => {
                     let why = format!("{node} applied slot {slot}, but no longer has it");
@@ -225,6 +229,7 @@ impl PaxosRecorder<'_, '_> {
         while votes.decision(last + 1, self.ledger.quorums).is_some() {
             last += 1;
         }
+        // Any write copies the ghost, so write only on a change.
         if self.ledger.ghost.acknowledged < last {
             self.ledger.ghost.acknowledged = last;
         }

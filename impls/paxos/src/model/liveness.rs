@@ -1,5 +1,9 @@
 //! The properties of progress, and the states in which they are not checked. Each says that from
 //! certain states, the cluster can still reach a goal within a small budget of events.
+//!
+//! In a `Recovery`, `from` selects those states, `to` is the goal, and `grant` the budget. With
+//! `repairs`, stopped nodes first restart from their disks. `exists: true` demands that a path to
+//! the goal exists.
 
 use tribunal_search::bounds::{Bounds, Limit};
 use tribunal_search::cluster::Cluster;
@@ -85,6 +89,8 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
 /// second wins, once every lease has ended.
 fn ballot_bounds(bounds: Bounds) -> Bounds {
     let lease = bounds.setting(SETTINGS, LEASE.name);
+    // The limit counts the ticks of all nodes together, and each clock must pass the length of a
+    // lease.
     bounds
         .with(Limit::Elections, 2)
         .with(Limit::Timers, 2)
@@ -93,6 +99,8 @@ fn ballot_bounds(bounds: Bounds) -> Bounds {
 
 /// The leader of the highest ballot that a running node has promised.
 fn leader(cluster: &Cluster<PaxosSystem>) -> Option<&Paxos> {
+    // `believed` always returns a node's state in memory. `shown` returns it only if no output
+    // still waits for the disk.
     let running = cluster.running().map(|node| cluster.believed(node));
     let highest = running.max_by_key(|node| (node.promised, node.leads()));
     highest.filter(|node| node.leads())

@@ -46,7 +46,8 @@ pub struct PaxosSystem {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Command>,
-    /// The commands of the extra clients that the setting `limit` adds.
+    /// The commands of extra clients. The setting `limit` lowers the thresholds for large stores
+    /// and long queues, and adds clients that write further keys to reach them.
     further: Vec<Command>,
 }
 
@@ -82,8 +83,9 @@ impl PaxosSystem {
         self.bounds.setting(SETTINGS, setting.name)
     }
 
-    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
-    /// the catalogue lists, and a false belief would end the search before that.
+    /// Returns whether the properties about nodes' beliefs (the module `beliefs`) are checked only
+    /// on request. A seeded bug should violate the property that `BUGS` lists for it, and a false
+    /// belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.configs[0].bug.is_some()
     }
@@ -105,7 +107,9 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
         _ => u64::from(set(&SHORTER)),
     };
     let low = LowLimits::of(bounds, SETTINGS);
-    // `compact_keep` also encodes the low limits and the `LaterBug`s.
+    // The released `Config` cannot get new fields. So the upper bits of `compact_keep` carry the
+    // lowered thresholds of the setting `limit`, and the seeded bugs that were added later
+    // (`LaterBug`).
     let keep = low.limits.mark(set(&KEEP).into());
     let usual = Config::new(node, quorums.clone());
     Config {
@@ -178,6 +182,7 @@ impl ModelSystem for PaxosSystem {
 
     const NAME: &'static str = Paxos::NAME;
     const ABOUT: &'static str = Paxos::ABOUT;
+    /// Promises that no property notices the shortcuts by which a search skips redundant states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     /// The generated searches take about as long as the predefined ones.
     const GENERATED_STATES: Option<u64> = Some(7_500_000);
@@ -213,6 +218,7 @@ impl ModelSystem for PaxosSystem {
         liveness::exemption(property)
     }
 
+    /// Returns the minimal searches, to which generated searches add features.
     fn bases() -> Vec<Profile> {
         features::bases()
     }
@@ -355,10 +361,13 @@ impl ModelSystem for PaxosSystem {
         all
     }
 
+    /// Returns whether a violation persists for many steps, so that a simulation need check the
+    /// property only now and then.
     fn is_lasting(property: &str) -> bool {
         property == register::REPLICA_AGREEMENT
     }
 
+    /// Returns the properties that are checked only on request.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         let mut all = vec![liveness::left_behind()];
         if self.waits_for_harm() {
@@ -394,6 +403,7 @@ impl ModelSystem for PaxosSystem {
         }
     }
 
+    /// Returns whether the nodes in `core`, which are up and connected, must serve clients.
     fn must_progress(&self, _: &Cluster<Self>, core: &[NodeId]) -> bool {
         let core = core.iter().copied().collect();
         self.quorums.is_quorum(Phase::One, &core) && self.quorums.is_quorum(Phase::Two, &core)

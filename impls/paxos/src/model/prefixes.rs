@@ -1,4 +1,7 @@
 //! Event sequences to interesting states of a Paxos cluster, from which checks can start.
+//!
+//! `Deliver` and `Lose` name the sender first. Some prefixes need a setting: `phase1` and `phase2`
+//! are the sizes of the quorums, so with `phase1=1` a node leads without any other's promise.
 
 use crate::Request::Compact;
 use crate::{Message, Paxos, Timer};
@@ -123,6 +126,8 @@ pub(super) fn prefixes() -> Vec<Prefix<PaxosSystem>> {
         .then([Deliver(N3, N2, |message| {
             matches!(message, Message::Following { .. })
         })]),
+        // Clients have sessions only if retries are allowed, and the snapshot should contain some.
+        // The 0 in `Crash` is the number of unfinished disk writes that survive.
         Prefix::new(
             "restored",
             "n1 led the first ballot, had two operations decided, compacted its log and crashed",
@@ -140,6 +145,7 @@ fn elected() -> Vec<PrefixStep<Paxos>> {
     vec![Expire(N1, Timer::Election), settle()]
 }
 
+/// Delivers all messages and completes all disk writes, until nothing changes.
 fn settle() -> PrefixStep<Paxos> {
     Settle(vec![N1, N2, N3])
 }

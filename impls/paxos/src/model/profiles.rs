@@ -13,6 +13,7 @@ pub(super) fn profiles() -> Vec<Profile> {
     let set = |bounds: Bounds, setting: &Setting, value| {
         bounds.with_setting(PaxosSystem::settings(), setting.name, value)
     };
+    // Turns on leases of `length` ticks. The clocks of all nodes together may advance by `ticks`.
     let leased =
         |bounds: Bounds, length, ticks| set(bounds.with(Limit::Ticks, ticks), &LEASE, length);
     let cas = |elections| set(three(elections, 2), &CAS, 1);
@@ -21,10 +22,12 @@ pub(super) fn profiles() -> Vec<Profile> {
         .with(Limit::Operations, 1);
     let crash = |operations| three(1, operations).with(Limit::Crashes, 1);
     let read = |elections| three(elections, 1).with(Limit::Reads, 1);
+    // One timer lets the leader renew its lease with a heartbeat.
     let renewed = crash(0).with(Limit::Timers, 1);
     let copies = three(0, 2).with(Limit::Duplicates, 1);
     let again = cas(1).with(Limit::Retries, 1);
-    // With duplicates, this search has a ninth of the states that it has without them.
+    // With any number of duplicates, a delivered message stays in the network. States that differ
+    // only in which messages are used up become one, which leaves a ninth of the states.
     let whole = PaxosSystem::default_bounds().with(Limit::Duplicates, ANY);
     vec![
         Profile::new("late", cas(1))
@@ -37,9 +40,12 @@ pub(super) fn profiles() -> Vec<Profile> {
         Profile::new("gaps", set(three(1, 2).with(Limit::Timers, 1), &WINDOW, 2))
             .behind("gap")
             .finds("a new leader leaves a slot open, or fills it with the wrong value"),
+        // No election, a lease of 3 ticks, and 1 tick of the clocks.
         Profile::new("succession", leased(read(0), 3, 1))
             .behind("succeeded")
             .finds("a new leader answers reads before it knows all decisions"),
+        // `SHORTER` shortens the leases of all nodes but n1. `SKEW`, below, starts each clock ahead
+        // of the previous one.
         Profile::new("lease-length", set(leased(crash(0), 6, 8), &SHORTER, 3))
             .behind("leased")
             .finds("a restarted node forgets a lease that it has granted"),

@@ -1,4 +1,7 @@
 //! The properties of a Paxos cluster, named as in Lamport's papers, and the goals.
+//!
+//! An *observed* property is only declared here. The modules `ghost` and `steps` check it as the
+//! nodes act. The *ghost* is the model's record of all proposals, votes and decisions.
 
 use crate::{Accepted, Command, Paxos};
 use tribunal_machine::NodeId;
@@ -123,6 +126,8 @@ pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
             is_answered && !cluster.ghost().votes.is_any_proposed(|_| true)
         },
     };
+    // `Limit::Operations` counts only writes. The goal needs a search without any, because it tests
+    // that nothing at all was proposed.
     let has_leases = system.setting(&LEASE) > 0 && system.bounds.get(Limit::Operations) == 0;
     let leased = has_leases.then_some(reads_by_lease);
     // There are no gaps if only one slot is open at a time, or if all nodes must promise.
@@ -135,6 +140,7 @@ pub(super) fn goals(system: &PaxosSystem) -> Vec<Goal<PaxosSystem>> {
 }
 
 fn any_leader(cluster: &Cluster<PaxosSystem>) -> Option<&Paxos> {
+    // `shown` returns a node's state in memory, unless its outputs still wait for its disk.
     let mut shown = cluster.nodes().filter_map(|node| cluster.shown(node));
     shown.find(|machine| machine.leads())
 }
@@ -194,7 +200,8 @@ fn one_lease(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement 
 fn durability(system: &PaxosSystem, cluster: &Cluster<PaxosSystem>) -> Judgement {
     let ghost = cluster.ghost();
     let disks: Vec<_> = cluster.nodes().map(|node| cluster.durable(node)).collect();
-    // Skip the slots that every disk has in its snapshot.
+    // Check up to `acknowledged`, the last slot that was decided when a client last received a
+    // result. Skip the slots that every disk has in its snapshot.
     let in_all = disks.iter().map(|disk| disk.snapshot.head).min();
 
     for slot in in_all.unwrap_or(0) + 1..=ghost.acknowledged {
