@@ -1,6 +1,13 @@
 //! The seeded bugs of Raft: the rule that each breaks, its source, and how to find it. Each bug is
-//! a single guarded expression in the protocol's code, which tests its variant of [`Wrong`], or its
+//! a single condition in the protocol's code, which tests its variant of [`Wrong`], or its
 //! [`LaterBug`].
+//!
+//! A `LaterBug` was added after `Wrong` was released. It is a flag in the configuration, and its
+//! number selects the bit. Its entry begins with a bare name. So does an entry that says "not
+//! shown": a known mistake that is not implemented here.
+//!
+//! `hosts` lists the ways to find a bug. `MODELS` is any model, `STAGED` a model whose disk writes
+//! take time, `RUN` uses real processes, and `SEEDS` the simulator.
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS, SEEDS, STAGED,
@@ -23,8 +30,8 @@ pub(crate) const LATER_BUGS: &[LaterBug] = &[
     KEEPS_REFUSED_ADDRESS,
 ];
 
-// These serve only to check old traces. They are not seeded bugs, because they only cost time or
-// memory.
+// These restore the behaviour of earlier releases, so that the traces that their nodes recorded can
+// still be replayed. They are not seeded bugs, because they only cost time or memory.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
 pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");

@@ -11,7 +11,10 @@ impl Raft {
         // The order of the arms matters: every node compacts, only a leader accepts the rest, and a
         // leader that is transferring its leadership still serves reads.
         match request {
+            // Keep no entries, and add no further parts to the snapshot.
             Request::Compact => self.on_compact(id, 0, Vec::new(), step),
+            // A protocol that embeds Raft for its own object supplies that object's state as
+            // `parts`.
             Request::CompactInto { parts, keep } => {
                 let keep = keep.max(self.needed_by_followers(self.commit, &parts, step.config));
                 self.on_compact(id, keep, parts, step);
@@ -57,9 +60,12 @@ impl Raft {
         let Command::Call(call) = command else {
             return Answer::Done;
         };
+        // If a snapshot is being copied step by step, save the old value that this call may
+        // overwrite.
         self.compactor.before_call(&self.store, call);
 
-        // The ticket lets the session recognise a retry, and repeat its response (§8).
+        // A call's *ticket* has its session and serial number. It lets the session recognise a
+        // retry, and repeat its response (§8).
         if config.breaks(Wrong::RetryAppliedTwice) {
             let call = call.without_ticket();
             return self.store.call(&call, index, config.sessions_max);

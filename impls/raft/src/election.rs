@@ -48,6 +48,8 @@ impl Raft {
     /// Returns whether this node may become leader. A node whose removal is not committed yet still
     /// may, because it can be needed to commit the removal (diss. §4.2.2).
     pub(super) fn may_campaign(&self, config: &Config) -> bool {
+        // The membership before the latest change, as long as that change is not known to be
+        // committed.
         let mut outgoing = self.outgoing_membership();
         if config.has_bug(NEVER_STANDS) {
             outgoing = self.committed_membership();
@@ -227,6 +229,7 @@ impl Raft {
 
     fn become_leader(&mut self, step: &mut Step<'_>) {
         self.leader = Some(step.config.id);
+        // A leader installs no snapshot, so drop any that is partly received.
         self.arriving = None;
         self.role = Role::Leader(Leadership::default());
         self.add_followers(step.config);

@@ -54,10 +54,13 @@ impl Config {
 impl PeerProgress {
     /// Notes that a message with entries or parts was sent.
     pub(super) fn note_sent(&mut self, end: End, weight: u64, config: &Config) {
+        // A model may lower the size of messages. `partial_weight` keeps the threshold below that
+        // size, so that long messages still occur.
         let short_max = config.limits().partial_weight(SHORT_WEIGHT_MAX);
         let is_long = weight > short_max && !config.has_bug(REPEATS_BLINDLY);
         let is_probed = false;
         self.in_flight = true;
+        // The field is wrapped in `HashedIfSet`, which keeps the hashes in old traces valid.
         self.long.0 = is_long.then_some(LongMessage { end, is_probed });
     }
 

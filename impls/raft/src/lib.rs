@@ -44,7 +44,7 @@
 //! predefined searches with their bounds. The system `raft-election` is the same code without
 //! clients, so its check covers more elections, and *Termination*.
 //!
-//! The model differs from a server in these ways:
+//! The model differs from a server in these ways. The names in code font are settings, for `--set`.
 //!
 //! - Clients use one key, and their sessions never run out. With `limit`, every threshold of size or
 //!   number is tiny, and further clients write other keys and open sessions.
@@ -58,9 +58,11 @@
 //! The properties that end in *Are True* compare a node's beliefs with the disks of the other
 //! nodes. A false belief would end a search before a seeded bug does its harm. So with most seeded
 //! bugs, these properties are checked only with `--property`. With a safety bug, the same holds for
-//! liveness. The exceptions are `refusal-confirms-read-round`, `restarted-leaver-never-stands` and
-//! `learner-ahead-of-voters`: a stale read and two deadlocks that this Raft had up to 0.4.0. Only
-//! generated searches and simulations find these three.
+//! liveness.
+//!
+//! All properties stay on with the bugs `refusal-confirms-read-round`,
+//! `restarted-leaver-never-stands` and `learner-ahead-of-voters`: a stale read and two deadlocks
+//! that this Raft had up to 0.4.0. Only generated searches and simulations find these three.
 //!
 //! # After the faults
 //!
@@ -166,7 +168,9 @@ impl Config {
         self.bug == Some(rule)
     }
 
-    /// Returns whether `bug` is turned on. A `LaterBug` is encoded in `compact_keep`.
+    /// Returns whether `bug` is turned on. A `LaterBug` is a seeded bug that was added after
+    /// `Config` and `Wrong` were released. A new field or variant would break users' programs, so
+    /// it is a flag in the unused upper bits of `compact_keep`.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
@@ -206,7 +210,8 @@ pub enum Request {
     Reconfigure(Change),
     /// Transfer the leadership to another voter (diss. §3.10).
     Transfer(NodeId),
-    /// Replace committed entries with these parts of another object, except the last few.
+    /// Like `Compact`, for a protocol that uses Raft to replicate an object of its own instead of
+    /// the store. The snapshot gets these parts, and the last few entries stay in the log.
     CompactInto {
         /// The state of the object after all committed entries.
         parts: Vec<Part>,
@@ -262,7 +267,12 @@ pub struct Raft {
     snapshot: Arc<Snapshot>,
     compactor: Compactor<Head>,
     memberships: Memberships,
-    /// The latest roster in the log, once a node has been added with its address.
+    /// The latest *roster* in the log, once a node has been added with its address. A membership
+    /// only names nodes. A roster has the addresses of added nodes, and the cluster's first
+    /// members.
+    ///
+    /// `HashedIfSet` leaves a default value out of the node's hash, so that traces of earlier
+    /// releases still match.
     roster: HashedIfSet<Option<Arc<Roster>>>,
     /// The snapshot that this node is receiving from a leader.
     arriving: Option<Arriving>,
@@ -307,7 +317,7 @@ struct Leadership {
     /// such a round.
     round: u64,
     reads: Vec<WaitingRead>,
-    /// The followers that have replied since the last expiry of [`Timer::Quorum`].
+    /// The roll call: the followers that have replied since the last expiry of [`Timer::Quorum`].
     roll: ActivityTracker,
     transfer: Option<Transfer>,
 }
@@ -325,7 +335,8 @@ struct PeerProgress {
     round: u64,
     /// The snapshot that is being sent to the follower instead of deleted entries.
     sending: Option<SnapshotSend>,
-    /// The message in flight, if it is too long to repeat on a mere suspicion.
+    /// The message in flight, if it is so long that it is sent again only once it is known to be
+    /// lost.
     long: HashedIfSet<Option<LongMessage>>,
     /// The number of heartbeats since the follower's last reply, up to [`membership::SILENCE_MAX`].
     silence: HashedIfSet<u8>,
@@ -636,6 +647,8 @@ impl Machine for Raft {
         roster::latest_roster(&durable.snapshot, &durable.log)
     }
 
+    /// Returns the precautions for a node that may have lost its data folder, and with it its votes
+    /// and entries. Its peers refuse such a node, which is not enough if it is the only voter.
     fn folder_guard(config: &Config) -> FolderGuard {
         FolderGuard::for_node(config.voters.iter().eq([&config.id]))
     }

@@ -7,6 +7,9 @@ use tribunal_machine::object::Call;
 use tribunal_machine::weight::{ENTRY_WEIGHT, Weigh};
 
 /// The effect of an entry once it is committed.
+///
+/// In this file, § cites the Raft paper (Ongaro & Ousterhout 2014), and "diss." Ongaro's
+/// dissertation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// No effect. A new leader begins with this entry, to commit the entries of earlier leaders
@@ -27,6 +30,7 @@ pub struct Entry {
     pub command: Command,
 }
 
+/// An entry's weight is its approximate size in bytes, which limits the entries in one message.
 impl Weigh for Entry {
     fn weight(&self) -> u64 {
         match &self.command {
@@ -52,8 +56,8 @@ pub struct Position {
 pub struct Log {
     /// The position of the last entry that a snapshot has replaced (§7).
     base: Position,
-    /// The entries after `base`. Copies of a node share them, because models copy and compare a
-    /// node at most of its steps.
+    /// The entries after `base`. The model checker copies and compares a node at nearly every step,
+    /// so the copies share these entries.
     entries: Arc<Vec<Entry>>,
 }
 
@@ -137,7 +141,8 @@ impl Log {
         })
     }
 
-    /// The first index whose entry has the same term as the one at `index`.
+    /// The first index whose entry has the same term as the one at `index`. If the log has no such
+    /// entry, returns the index after its end.
     pub fn first_of_term_at(&self, index: u64) -> u64 {
         let Some(term) = self.term_at(index) else {
             return self.last_index() + 1;
@@ -158,8 +163,8 @@ impl Log {
         Arc::make_mut(&mut self.entries).truncate(kept as usize);
     }
 
-    /// Deletes all entries up to `base`. If the log has the same entry there, later ones are kept.
-    /// Otherwise, all are deleted (§7, Figure 13, rules 6 and 7).
+    /// Deletes all entries up to `base`, so that the log begins behind it. If the log has the same
+    /// entry there, later ones are kept. Otherwise, all are deleted (§7, Figure 13, rules 6 and 7).
     pub fn begin_behind(&mut self, base: Position) {
         if self.holds(base) {
             let dropped = base.index - self.base.index;

@@ -1,5 +1,5 @@
-//! The members of the cluster. They change one server at a time (diss. §4.1, §4.2), and a new
-//! server starts as a learner.
+//! The members of the cluster. They change one server at a time, and a new server starts as a
+//! learner. See §4.1 and §4.2 of Ongaro's dissertation on Raft, cited as "diss.".
 //!
 //! A membership takes effect as soon as its entry is in a node's log, committed or not. Each change
 //! waits until the previous one is committed. So consecutive memberships differ by at most one
@@ -29,6 +29,7 @@ use tribunal_machine::sorted::Map;
 /// default timers, that is an election timeout.
 const SILENCE_MAX: usize = 6;
 
+/// Returns `SILENCE_MAX`, or less in a model with lowered limits.
 fn silence_max(config: &Config) -> u8 {
     config.limits().count(SILENCE_MAX) as u8
 }
@@ -97,7 +98,8 @@ impl Membership {
 }
 
 /// The memberships in a log, by the indices of their entries, from the last committed one on. The
-/// first membership has index 0. Copies of a node share them, because they seldom change.
+/// first membership has index 0. The model checker copies a node at nearly every step. The copies
+/// share the memberships, because these seldom change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Memberships(Arc<Map<u64, Membership>>);
 
@@ -147,6 +149,7 @@ impl PeerProgress {
     /// Counts one more heartbeat without a reply.
     pub(super) fn count_silence(&mut self, config: &Config) {
         if !config.has_bug(IGNORES_SILENCE) {
+            // The count is wrapped in `HashedIfSet`, which keeps the hashes in old traces valid.
             self.silence.0 = silence_max(config).min(self.silence.0 + 1);
         }
     }
@@ -197,7 +200,10 @@ impl Raft {
         }
     }
 
-    /// The membership in effect: the latest in the log, committed or not (diss. §4.1).
+    /// The membership by which the protocol counts votes and replicas: the latest in the log,
+    /// committed or not (diss. §4.1). It differs from `membership` only with a seeded bug.
+    ///
+    /// `breaks` tests for a seeded bug of `Wrong`, and `has_bug` for one that was added later.
     pub(super) fn in_force(&self, config: &Config) -> &Membership {
         let mut membership = self.membership();
         if config.breaks(Wrong::ConfigEffectiveOnApply) {
@@ -227,7 +233,8 @@ impl Raft {
         }
     }
 
-    /// Adds a learner. Its address goes into the log first, in an entry of its own.
+    /// Adds a learner. Its address goes into the log first, in an entry with the new *roster*: the
+    /// addresses of all added nodes.
     pub(super) fn on_addition(&mut self, id: RequestId, addition: Addition, step: &mut Step<'_>) {
         // The address of a refused change may be a typing error, and would replace that of a member.
         let (change, config) = (Change::AddLearner(addition.node), step.config);
@@ -324,6 +331,7 @@ impl Raft {
 
     /// Steps down if this node leads and its removal is committed (diss. §4.2.2).
     pub(super) fn resign_if_removed(&mut self, step: &mut Step<'_>) {
+        // A removed node may campaign until its removal is committed, and no longer.
         if self.leads() && !self.may_campaign(step.config) {
             self.follow(self.term, step);
         }

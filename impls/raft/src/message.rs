@@ -1,4 +1,5 @@
-//! The messages between nodes.
+//! The messages between nodes. A bare § cites the Raft paper (Ongaro & Ousterhout 2014), and
+//! "diss." Ongaro's dissertation.
 
 use serde::{Deserialize, Serialize};
 

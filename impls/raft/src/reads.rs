@@ -1,4 +1,5 @@
-//! Linearizable reads without the log: ReadIndex (§8, diss. §6.4).
+//! Linearizable reads without the log: ReadIndex. See §8 of the Raft paper, and §6.4 of Ongaro's
+//! dissertation, cited as "diss.".
 //!
 //! A leader may answer a read from its object if two conditions are met. First, it still led after
 //! the read arrived: a majority has answered a round of heartbeats since. Second, it has applied
@@ -23,6 +24,7 @@ pub(super) struct WaitingRead {
 
 impl Raft {
     pub(super) fn on_read(&mut self, id: RequestId, key: Key, step: &mut Step<'_>) {
+        // `on_request` has already refused the read if this node does not lead.
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
@@ -52,6 +54,7 @@ impl Raft {
     /// again in each term, and a reply has this node's term. So the reply to a request of an
     /// earlier term must confirm no round: its sender may lead the current term by now.
     pub(super) fn round_to_confirm(&self, term: u64, round: u64, config: &Config) -> u64 {
+        // `has_bug` is like `breaks`, for seeded bugs without a variant of `Wrong`.
         if term < self.term && !config.has_bug(REFUSAL_CONFIRMS) {
             return 0;
         }

@@ -40,6 +40,7 @@ impl Raft {
         leadership.pending.extend(asked_by.map(|id| (index, id)));
         self.log.extend(std::slice::from_ref(&entry));
         self.memberships.record(index, &entry.command);
+        // An entry may also hold a new *roster*: the addresses of the nodes that were added.
         self.note_roster(&entry.command);
         if matches!(entry.command, Command::Configure(_)) {
             self.add_followers(step.config);
@@ -67,9 +68,11 @@ impl Raft {
     /// Sends a follower its missing entries, unless some are in flight. Sends a chunk of a snapshot
     /// instead if the entries are compacted (§7).
     pub(super) fn send_missing(&mut self, to: NodeId, step: &mut Step<'_>) {
-        // A learner gets no entries until the leader has committed one of its own term. A voter may
-        // have an earlier leader's promotion of this learner, and need its vote. If only the
-        // learner had an entry of this term, it would refuse that vote, but never stand itself.
+        // A learner gets no entries until the leader has committed one of its own term. Some voter
+        // may hold an earlier leader's entry that promotes the learner, and so need the learner's
+        // vote. If only the learner had an entry of this term, it would refuse that vote, because
+        // its log is newer. But it would never stand itself, because its log says that it is no
+        // voter.
         let is_too_early =
             self.membership().learners.contains(&to) && !self.has_committed_own_term();
         if is_too_early && !step.config.has_bug(LEARNER_AHEAD) {
@@ -110,8 +113,8 @@ impl Raft {
             return;
         };
 
-        // A heartbeat continues after a long append, so that its reply shows whether the append has
-        // arrived.
+        // A *long* append is too large to be repeated at each heartbeat. The heartbeat continues
+        // after it instead, so that the reply shows whether the append has arrived.
         let progress = &leadership.followers[&to];
         let next = match progress.long_end() {
             Some(End::Entry(last)) if count == 0 => last + 1,
@@ -127,6 +130,8 @@ impl Raft {
             previous,
             entries: entries.to_vec(),
             commit: self.commit,
+            // The reply repeats this number, which confirms the leadership for the reads of that
+            // round.
             round: leadership.round,
         };
 
@@ -182,7 +187,8 @@ impl Raft {
             return None;
         }
 
-        // A vote counts for the whole term, also after a leader is known (§5.2).
+        // Follow the sender, and postpone the next election. The node keeps its vote, which counts
+        // for the whole term (§5.2). Each of the two seeded bugs breaks one of these rules.
         if entries.is_empty() && step.config.breaks(Wrong::HeartbeatLeavesTimerRunning) {
             self.follow(term, step);
         } else {
@@ -313,6 +319,7 @@ impl Raft {
     /// relies on this: the index holds another entry after the truncation.
     fn was_durable_before(&self, result: &AppendResult) -> bool {
         match result {
+            // `stale_durable` is the index up to which the log was durable before the truncation.
             AppendResult::Matched(index) => (1..=self.stale_durable).contains(index),
             AppendResult::Rejected { .. } => false,
         }
@@ -447,8 +454,10 @@ impl Raft {
 
         let progress = leadership.followers.get_mut(&from)?;
         progress.round = progress.round.max(round);
+        // Reset the count of unanswered heartbeats.
         progress.silence.0 = 0;
         if step.config.check_quorum {
+            // Count the follower for the next check that a majority is still reachable.
             leadership.roll.hear(from);
         }
         Some(progress)
@@ -530,6 +539,8 @@ impl Raft {
         // no more entries (diss. §4.1).
         if is_new_membership {
             self.memberships.forget_below(self.commit);
+            // New members are normally tracked from the proposal on. With a seeded bug, a
+            // membership takes effect only here.
             self.add_followers(step.config);
             self.drop_removed(step);
         }

@@ -1,4 +1,5 @@
-//! The roster: the founders of the cluster and the addresses of added nodes, kept in the log.
+//! The roster: the *founders* of the cluster, which are its first members, and the addresses of
+//! added nodes. It is kept in the log.
 //!
 //! As in etcd, an address travels with the change that adds its node. The leader appends the whole
 //! new [`Roster`] just before that membership, and only if it accepts the change. Like a
@@ -37,8 +38,8 @@ fn decode<T: DeserializeOwned>(tag: &[u8], bytes: &[u8]) -> Option<T> {
 pub(super) struct Addition {
     pub(super) node: NodeId,
     pub(super) address: SocketAddr,
-    /// The founders as the host knows them. They are used only by a leader that joined later, and
-    /// has no roster.
+    /// The founders, as the runtime of the receiving server knows them. They are used only by a
+    /// leader that joined later, and has no roster.
     pub(super) founders: BTreeSet<NodeId>,
 }
 
@@ -100,6 +101,7 @@ pub(super) fn latest_roster(snapshot: &Snapshot, log: &Log) -> Option<Roster> {
 impl Raft {
     /// Returns the command that sets a new roster, with the added node's address.
     pub(super) fn roster_with(&self, addition: Addition, config: &Config) -> Command {
+        // The field is wrapped in `HashedIfSet`, which keeps the hashes in old traces valid.
         let mut roster = self.roster.0.as_deref().cloned().unwrap_or_default();
         // The first roster names the founders. A node that joined later has no voters in its
         // configuration, so it takes them from the request.

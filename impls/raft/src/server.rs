@@ -49,6 +49,9 @@ impl Service for Raft {
         }
     }
 
+    /// Returns the vote that a message implies. The node logs it as a *claim*, and a run checks
+    /// that no two claims contradict each other. A candidate that asks for votes has voted for
+    /// itself.
     fn claim_in_message(from: NodeId, to: NodeId, message: &Message) -> Option<Claim> {
         match *message {
             Message::Vote { term, .. } => Some(Claim::Voted(from, term)),
@@ -60,6 +63,9 @@ impl Service for Raft {
         }
     }
 
+    /// Returns the term that a message promises: its sender must never be in a lower one again,
+    /// even after a crash. These messages report a vote or an acknowledgement, which must be
+    /// durable.
     fn promised_epoch(message: &Message) -> Option<u64> {
         match *message {
             Message::Vote { term, .. }
@@ -84,7 +90,8 @@ fn parse_reconfiguration(body: &Body) -> Result<Request, Refusal> {
     let expected = || Refusal::malformed("an address such as 127.0.0.1:7004", "address");
     let address = address.as_str().and_then(|text| text.parse().ok());
 
-    // The host fills this field in, whatever the client has sent.
+    // The *founders* are the cluster's first members. The server's runtime fills this field in,
+    // whatever the client has sent.
     let founders = body
         .get("founders")
         .and_then(Json::as_array)
@@ -136,6 +143,8 @@ impl ServerMachine for Raft {
         },
     ];
 
+    /// The fixes that changed the behaviour after a release. `since` is the first version of the
+    /// trace format with the fix. An older trace is checked with the bug turned on.
     const FIXES: &'static [Fix] = &[
         Fix {
             bug: LEARNER_AHEAD,
@@ -189,6 +198,8 @@ impl ServerMachine for Raft {
         },
     ];
 
+    /// Turns on a bug that was added after `Config` and `Wrong` were released. They cannot get a
+    /// new field or variant, so the bug is a flag in the unused upper bits of `compact_keep`.
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
         // The releases with this bug had these limits.

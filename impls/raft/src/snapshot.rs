@@ -12,6 +12,9 @@
 //! Meanwhile, the leader keeps the entries that follow the snapshot: otherwise, the follower would
 //! need the next snapshot, and never reach the log. On disk, such a snapshot is recorded as a
 //! *recipe*, which refers to the log instead of containing the data.
+//!
+//! *Weight* means size in bytes. Most seeded bugs are in `config.bug`. Later ones are flags in the
+//! upper bits of `compact_keep`, which `has_bug` tests and `unmarked` removes.
 
 use std::sync::Arc;
 
@@ -78,15 +81,19 @@ impl PeerProgress {
         sending.map_or(self.next.saturating_sub(1), SnapshotSend::ends_at)
     }
 
-    /// Handles the follower's reply to a chunk, or to a probe for a chunk.
+    /// Handles the follower's reply to a chunk, or to a *probe*: an empty chunk that asks whether a
+    /// long one has arrived.
     fn on_chunk_ack(&mut self, receipt: &ChunkAck) {
+        // The end of the long chunk in flight, if any. `probed_end` has it only once a probe was
+        // sent.
         let (long_end, probed_end) = (self.long_end(), self.probed_end());
         let Some(sending) = &mut self.sending else {
             return;
         };
 
         // Only the reply to the chunk in flight counts: duplicates of earlier replies would cause
-        // all later chunks to be sent twice. A probe of the previous chunk has the same offset.
+        // all later chunks to be sent twice. A probe of the previous chunk has the same offset, but
+        // it is empty, so its reply reports no parts beyond that offset.
         let is_late_probe = long_end.is_some() && receipt.arrived == receipt.offset;
         let answers_chunk = receipt.offset == sending.arrived && !is_late_probe;
         let answers_probe = probed_end == Some(End::Parts(receipt.offset));
@@ -154,14 +161,15 @@ impl Raft {
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
         let mut snapshot = Snapshot::of(self.committed_head(), &self.store, forgets_answers);
         snapshot.parts.extend(other);
+        // The last part has the addresses of the nodes that were added, if any.
         snapshot.parts.extend(self.roster_part(self.commit));
 
         let base = self.base_keeping(keep, self.commit);
         self.set_snapshot(snapshot, base, step);
     }
 
-    /// Begins a snapshot once the log outweighs the previous snapshot, and copies a little of the
-    /// store in each call.
+    /// Begins a snapshot once the log outweighs the previous snapshot and has at least `least` new
+    /// entries, which is the setting `compact_after`. Copies a little of the store in each call.
     fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
         let since = self.commit - self.snapshot.head.last.index;
         let due = least.max(compaction::weight_in_entries(&self.snapshot));
@@ -283,6 +291,8 @@ impl Raft {
 
         // A deposed leader learns the new term from the reply (§5.1).
         if term < self.term {
+            // A reply repeats the sender's `round`, which confirms its leadership for waiting
+            // reads. A deposed leader gets 0 instead.
             let round = self.round_to_confirm(term, round, step.config);
             return self.answer_chunk(from, round, receipt, step);
         }

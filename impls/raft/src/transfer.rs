@@ -54,8 +54,8 @@ impl Raft {
             return self.hand_over_if_caught_up(step);
         }
 
-        // The order follows a reply from the target. Unless a reply is due anyway, send a heartbeat
-        // to get one.
+        // The order follows a reply from the target. If entries are in flight, a reply is due
+        // anyway. Otherwise, send a heartbeat, which is an append of 0 entries, to get one.
         let progress = leadership.followers.get(&target);
         if progress.is_some_and(|progress| !progress.in_flight) {
             self.send_append(target, 0, step);
@@ -78,6 +78,8 @@ impl Raft {
         if caught_up && !transfer.is_told {
             transfer.is_told = true;
             let stand = Message::TimeoutNow { term };
+            // The order promises nothing, so it leaves at once instead of waiting for this node's
+            // disk.
             step.outputs.send_gated(transfer.target, stand, Gate::Now);
         }
     }
@@ -96,6 +98,7 @@ impl Raft {
     /// Starts an election at once. There is no pre-vote, because nodes that hear from the leader
     /// would refuse it.
     pub(super) fn on_timeout_now(&mut self, term: u64, step: &mut Step<'_>) {
+        // Stand for election only if the order is from the current term, and this node may lead.
         let stands = term == self.term && !self.leads() && self.may_campaign(step.config);
         if stands {
             self.leader = None;

@@ -40,6 +40,8 @@ fn knows_members<A: Scope>(
     if founders.len() == cluster.size() {
         return Ok(());
     }
+    // `shown` returns `None` while the node's outputs wait for its disk. Such a node is checked
+    // once they have left.
     let Some(node) = cluster.shown(id) else {
         return Ok(());
     };

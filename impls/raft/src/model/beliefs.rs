@@ -78,7 +78,8 @@ fn of_replication<A: Scope>() -> [Property<RaftModel<A>>; 3] {
 /// A check of one node's beliefs. An error continues a sentence that begins with the node's name.
 type BeliefRule<A> = fn(&Cluster<RaftModel<A>>, NodeId, &Raft) -> Judgement;
 
-/// Applies `rule` to every node that has no outputs waiting.
+/// Applies `rule` to every node whose outputs have all left (`shown`). The memory of any other node
+/// is still ahead of its disk.
 fn judge_each<A: Scope>(cluster: &Cluster<RaftModel<A>>, rule: BeliefRule<A>) -> Judgement {
     for id in cluster.nodes() {
         if let Some(node) = cluster.shown(id) {
@@ -121,6 +122,7 @@ fn known_leader<A: Scope>(cluster: &Cluster<RaftModel<A>>, _: NodeId, node: &Raf
     let (Some(leader), term) = (node.leader, node.term) else {
         return Ok(());
     };
+    // The *ghost* is the model's record of the past, such as the winner of each term.
     let has_won = match cluster.ghost().leaders.get(&term) {
         Some(winner) => *winner == leader,
         // A leader's appends can be sent before the model has observed it as a leader.
@@ -180,6 +182,8 @@ fn confirmed_rounds<A: Scope>(
             ));
         }
 
+        // `call` returns the followers that were heard in this period. It also resets them, hence
+        // the clone.
         let is_heard = || round > 0 || leadership.roll.clone().call().contains(follower);
         if cluster.durable(*follower).term < term && is_heard() {
             return Err(format!(
@@ -191,6 +195,7 @@ fn confirmed_rounds<A: Scope>(
 }
 
 fn commit_index<A: Scope>(system: &RaftModel<A>, cluster: &Cluster<RaftModel<A>>) -> Judgement {
+    // The highest index that any node has ever committed.
     let last = cluster.ghost().commit();
     properties::are_durable(system, cluster, last..=last)
         .map_err(|why| format!("a node has committed {why}"))?;

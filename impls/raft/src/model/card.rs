@@ -45,6 +45,8 @@ fn log_cells(machine: &Raft, durable: &Durable) -> Vec<LogCell> {
     let mut cells = Vec::new();
     let (base, saved) = (machine.log().base(), durable.snapshot.head.last.index);
     if base.index > 0 {
+        // The compacted entries survive a crash if the disk has them, in its snapshot or still in
+        // its log.
         let is_durable = base.index <= saved || durable.log.holds(base);
         cells.push(LogCell::snapshot(base.index, is_durable));
     }
@@ -66,6 +68,7 @@ fn command(command: &Command) -> String {
     match command {
         Command::Noop => "no-op".to_owned(),
         Command::Configure(membership) => format!("voters {}", names(&membership.voters)),
+        // The addresses of added nodes (the *roster*) are stored in the log as a special call.
         Command::Call(_) if roster_in(command).is_some() => "addresses".to_owned(),
         Command::Call(call) => describe_call(call),
     }

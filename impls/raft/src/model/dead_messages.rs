@@ -16,6 +16,8 @@ pub(super) fn is_dead(message: &Message, receiver: &Raft, durable: &Durable) -> 
             asked,
             granted,
         } => {
+            // `asked` is the term that the receiver wanted to begin. Once that term is durable, it
+            // never asks for it again.
             let may_count = asked > durable.term;
             term <= durable.term && !(granted && may_count)
         }
@@ -24,7 +26,8 @@ pub(super) fn is_dead(message: &Message, receiver: &Raft, durable: &Durable) -> 
             term <= durable.term && !(granted && may_count)
         }
         Message::AppendReply { term, .. } | Message::InstallReply { term, .. } => {
-            // A candidate may still win, and then heed the refusal of an append of an earlier term.
+            // The refusal of an append from an earlier term carries the follower's term. The
+            // receiver may be a candidate in that term by now, win it, and then heed the refusal.
             let may_count = is_leader_in(receiver, term) || is_candidate_in(receiver, term);
             term <= durable.term && !may_count
         }

@@ -1,5 +1,6 @@
-//! The bases and the features of Raft's generated searches. A *base* is a minimal search. A
-//! *feature* is a setting or a kind of event, which generated searches add to the bases.
+//! The bases and the features of Raft's generated searches. A *base* is a minimal search, which may
+//! start `behind` a named prefix. A *feature* is a setting or a kind of event, which generated
+//! searches add to the bases.
 
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::cluster::Cluster;
@@ -60,9 +61,10 @@ pub(super) fn shows<A: Scope>(
     feature: &str,
     cluster: &Cluster<RaftModel<A>>,
 ) -> bool {
+    // `believed` returns a node's state in memory, even while its outputs wait for its disk.
     let mut nodes = cluster.nodes().map(|id| (id, cluster.believed(id)));
     if feature == PRE_VOTE.name {
-        // A sole voter holds no pre-vote.
+        // With this feature, every election begins with a pre-vote, unless there is only one voter.
         system.first_voters().len() > 1
     } else if feature == CHECK_QUORUM.name {
         // A leader has stepped down, although it knows of no later term.
@@ -75,6 +77,7 @@ pub(super) fn shows<A: Scope>(
         // A node has received some, but not all, parts of a snapshot.
         nodes.any(|(_, node)| node.arriving.is_some())
     } else {
+        // The other features have no test of their own, and always count as effective.
         true
     }
 }

@@ -13,7 +13,8 @@ use tribunal_search::system::{Draft, Judgement, NodeEvent, Violation};
 pub struct Ghost {
     /// The leader of each term. Two leaders of one term need not lead at the same time.
     pub leaders: Map<u64, NodeId>,
-    /// The terms whose leader crashed before any of its entries was committed in a later term.
+    /// The terms whose leader crashed before any of its entries was committed in a later term. The
+    /// goal "a crashed leader's entry survives" needs them.
     pub fallen: Set<u64>,
     /// The terms whose leader told another node to start an election.
     pub made_way: Set<u64>,
@@ -35,7 +36,8 @@ impl Ghost {
         last.map_or(0, |(index, _)| *index)
     }
 
-    /// The latest committed membership, except the first one.
+    /// The latest committed membership; `None` while the cluster still has its initial one, which
+    /// is in no entry.
     pub fn membership(&self) -> Option<&Membership> {
         let mut latest = self.committed.values().rev();
         latest.find_map(|each| super::membership_in(&each.entry))
@@ -49,6 +51,7 @@ impl Ghost {
             membership: Membership::of_voters(&config.voters),
             ..Head::default()
         };
+        // The latest list of the added nodes' addresses, which is a snapshot's last part.
         let mut roster = None;
         for index in 1..=last {
             let entry = &self.committed.get(&index)?.entry;
@@ -237,6 +240,7 @@ fn record_commits(
         .skip_while(|(index, _)| *index < first);
     let pairs = known.zip(own);
     let same = pairs.take_while(|((index, known), own)| (**index, &known.entry) == *own);
+    // Also require consecutive indices from `first`, because both lists may begin later.
     let same = same
         .zip(first..)
         .take_while(|((_, (index, _)), next)| index == next);

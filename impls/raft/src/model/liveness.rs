@@ -1,6 +1,13 @@
 //! The recovery properties of Raft, and the states in which they apply. Each says that from certain
 //! states, the cluster can still reach a goal within a small budget of events. The *core* is the
 //! set of nodes that run and can reach each other.
+//!
+//! In a `Recovery`, `from` selects those states, `to` is the goal, and `grant` the budget. With
+//! `repairs`, stopped nodes first restart from their disks. `exists: true` demands that a path to
+//! the goal exists.
+//!
+//! `believed` returns a node's state in memory. `shown` returns it only if no output of the node
+//! still waits for the disk.
 
 use tribunal_machine::NodeId;
 use tribunal_search::bounds::{Bounds, Limit};
@@ -118,7 +125,8 @@ pub(super) fn has_majorities<A: Scope>(cluster: &Cluster<RaftModel<A>>, core: &[
         return true;
     }
 
-    // The ghost misses an entry that is committed and compacted in one step, but a snapshot has it.
+    // The *ghost* is the model's record of all commits. It misses an entry that is committed and
+    // compacted in one step, but a snapshot has that.
     let entries = cluster.ghost().committed.iter();
     let in_entries =
         entries.filter_map(|(index, each)| Some((*index, membership_in(&each.entry)?)));
@@ -214,7 +222,8 @@ fn heartbeat_bounds(bounds: Bounds) -> Bounds {
 /// to learn of later terms. Then the other nodes time out and forget their leader, and the node
 /// with the best log asks again and stands for election.
 fn election_bounds(bounds: Bounds) -> Bounds {
-    // If only the stopped node knew the latest term, two leaders need a heartbeat to notice.
+    // Allow one more election if nodes can stop, because the stopped node may have been the only
+    // one to know the latest term.
     let unheard = u8::from(bounds.get(Limit::Halts) > 0);
     match bounds.setting(SETTINGS, PRE_VOTE.name) {
         0 => bounds

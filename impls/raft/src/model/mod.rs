@@ -1,5 +1,8 @@
-//! The model of Raft: its settings, clients, properties and searches, for the model checker and the
-//! simulator.
+//! Raft as a system for the model checker and the simulator: a bounded cluster with its settings,
+//! clients, properties and searches.
+//!
+//! The shared setting `LIMIT` lowers the thresholds for large stores and long queues, so that a
+//! small search reaches them.
 
 mod addresses;
 mod beliefs;
@@ -60,6 +63,8 @@ pub type RaftSystem = RaftModel<Whole>;
 /// Raft's elections.
 pub type RaftElectionSystem = RaftModel<Elections>;
 
+/// Converts the checks of elections into the type of the whole system, so that the search is
+/// compiled only once for both. The seeded bug comes along in `config`.
 impl From<RaftElectionSystem> for RaftSystem {
     fn from(elections: RaftElectionSystem) -> Self {
         RaftModel {
@@ -103,11 +108,13 @@ impl<A: Scope> RaftModel<A> {
     }
 
     fn checks_only_elections(&self) -> bool {
+        // The only scope that is a part of another system is `Elections`.
         self.is_election_only || A::PART_OF.is_some()
     }
 
-    /// Returns whether beliefs are checked only on request. A seeded bug should show the harm that
-    /// the catalogue lists, and a false belief would end the search before that.
+    /// Returns whether the properties about nodes' beliefs (the module `beliefs`) are checked only
+    /// on request. A seeded bug should violate the property that `BUGS` lists for it, and a false
+    /// belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.config.bug.is_some()
     }
@@ -165,8 +172,9 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let usual = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
     let sessions = register::sessions_used(bounds) + u64::from(set(&SESSIONS));
 
-    // `compact_keep` also encodes the low limits and the `LaterBug`s. Counting silence is off by
-    // default: it only makes a leader refuse more, and multiplies the number of states.
+    // The released `Config` cannot get new fields. So the upper bits of `compact_keep` carry the
+    // lowered thresholds, and the seeded bugs that were added later (`LaterBug`). Counting silence
+    // is off by default: it only makes a leader refuse more, and multiplies the number of states.
     let mut keep = low.limits.mark(set(&KEEP).into());
     if set(&COUNT_SILENCE) == 0 {
         keep = IGNORES_SILENCE.mark(keep);
@@ -180,6 +188,7 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
         compact_after: Some(set(&COMPACT_AFTER).into()).filter(|after| *after > 0),
         compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
         sessions_max: low.sessions_max(usual.sessions_max),
+        // The client sessions that are open from the start.
         sessions_founding: sessions.max(low.founding_sessions()),
         bug: bug.and_then(Wrong::named),
         ..usual
@@ -207,6 +216,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     const GENERATED_STATES: Option<u64> = Some(features::BUDGET);
     const UNSEARCHED: Option<&'static str> =
         Some("reads of a second key, retries after the end of a session");
+    /// With clients, every hundredth seed of a simulation has about 200 operations.
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
@@ -256,6 +266,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         }
     }
 
+    /// Returns whether a violation persists for many steps, so that a simulation need check the
+    /// property only now and then.
     fn is_lasting(property: &str) -> bool {
         [
             "Log Matching",
@@ -265,6 +277,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         .contains(&property)
     }
 
+    /// Returns the properties that are checked only on request.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         // The properties that `properties` leaves out remain available on request.
         let mut all = Vec::new();
@@ -445,6 +458,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         }
     }
 
+    /// Returns whether the nodes in `core`, which are up and connected, must serve clients.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         liveness::has_majorities(cluster, core)
     }
@@ -462,6 +476,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
 
     /// Without pre-votes, a node that has missed its own removal deposes leaders (diss. §4.2.3).
     fn must_keep_leader(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
+        // `believed` returns a node's state in memory, even while its outputs wait for its disk.
         let has_missed_removal = |node: &NodeId| {
             let is_removed_at = |other: &NodeId| {
                 let mut members = cluster.believed(*other).membership().members();

@@ -1,4 +1,9 @@
 //! Event sequences that lead to interesting states of a Raft cluster, from which a check can start.
+//!
+//! `Deliver` and `Lose` name the sender first. `Settle` delivers all messages between some nodes
+//! and completes their disk writes, and `SettleBefore` holds back the messages that match. The
+//! number in `Crash` says how many unfinished disk writes survive. The number in `Request` selects
+//! a planned operation: first come the writes, and then the reads.
 
 use super::addresses::addresses_of;
 use crate::Request::{Compact, Reconfigure};
@@ -29,6 +34,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         )
         .then(elect(N1, N3))
         .then([Expire(N1, Timer::Heartbeat)]),
+        // n1 stands in term 1, and again in term 2 before n2's vote has arrived.
         Prefix::new(
             "late-grant",
             "n1 is a candidate in term 2, and n2's vote for term 1 is in flight to it",
@@ -94,6 +100,7 @@ pub(super) fn prefixes<S: ModelSystem<Machine = Raft>>() -> Vec<Prefix<S>> {
         .then(elected())
         .then([reconfigure(N1, Change::Remove(N2))])
         .then([Lose(N1, N2, any), Settle(vec![N1, N3])]),
+        // Clients have sessions only if retries are allowed, and the snapshot should contain some.
         Prefix::new(
             "restored",
             "n1 led term 1, committed two operations, compacted its log and crashed",

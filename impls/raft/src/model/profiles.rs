@@ -19,11 +19,15 @@ fn set(bounds: Bounds, setting: &Setting, value: u8) -> Bounds {
 /// Returns the searches of the system `raft`.
 pub(super) fn whole() -> Vec<Profile> {
     let crash = nodes(3).with(Limit::Crashes, 1);
+    // Bounds with this many nodes and writes, and no election.
     let asks = |nodes, operations| Bounds::of(nodes).with(Limit::Operations, operations);
+    // Three nodes and one election, with this many writes and reads.
     let clients = |operations, reads| {
         let bounds = asks(3, operations).with(Limit::Elections, 1);
         bounds.with(Limit::Reads, reads)
     };
+    // Most of the bounds below are named after the search that uses them, whose `finds` gives the
+    // purpose.
     let again = clients(2, 1).with(Limit::Retries, 1);
     let behind_log = clients(2, 0)
         .with(Limit::Timers, 1)
@@ -32,6 +36,8 @@ pub(super) fn whole() -> Vec<Profile> {
     let pieces = clients(1, 0)
         .with(Limit::Compactions, 2)
         .with(Limit::Changes, 3);
+    // One node joins later, and needs a snapshot. Two idle sessions give the snapshot several
+    // parts, and each part takes its own message.
     let pieces = set(set(set(pieces, &SPARES, 1), &CHUNK, 1), &SESSIONS, 2);
     // One append must hold a leader's first entry, and the address and the addition of a learner.
     let pieces = set(pieces, &BATCH, 3);
@@ -45,7 +51,9 @@ pub(super) fn whole() -> Vec<Profile> {
         .with(Limit::Timers, 1);
     let withdrawn = set(nodes(4).with(Limit::Changes, 1), &SPARES, 1);
     let alone = clients(2, 1).with_nodes(1);
+    // One write, and a heartbeat for the follower that missed it.
     let missed = asks(3, 1).with(Limit::Timers, 1);
+    // One write and two reads.
     let asked = asks(3, 1).with(Limit::Reads, 2);
     vec![
         Profile::new("alone", alone.with(Limit::Crashes, 1))

@@ -1,4 +1,7 @@
 //! The properties of a Raft cluster, with the names of the paper's Figure 3, and the goals.
+//!
+//! The *ghost* is the model's record of past leaders and commits. `shown` returns a node's state,
+//! or `None` while its outputs still wait for its disk.
 
 use std::cmp::Ordering;
 use std::ops::RangeInclusive;
@@ -39,6 +42,7 @@ pub(super) fn properties() -> Vec<Property<RaftSystem>> {
         ),
         addresses::members_know_each_other(),
     ];
+    // `false` selects all rules about single steps, not only the one about votes.
     let own = own.into_iter().chain(steps::properties(false));
     own.chain(register::properties()).collect()
 }
@@ -52,6 +56,8 @@ pub(super) fn goals() -> Vec<Goal<RaftSystem>> {
             needs: &[(Limit::Elections, 2), (Limit::Crashes, 1)],
             reached: |_, cluster| {
                 let ghost = cluster.ghost();
+                // `each.term` is the term of the commit, and `each.entry.term` that of the leader
+                // that created the entry. `fallen` has the terms whose leader crashed.
                 let survives = |each: &super::ghost::CommittedEntry| {
                     each.term > each.entry.term && ghost.fallen.contains(&each.entry.term)
                 };
@@ -110,6 +116,7 @@ pub(super) fn transferred<A: Scope>() -> Goal<RaftModel<A>> {
         needs: &[(Limit::Elections, 1), (Limit::Transfers, 1)],
         reached: |_, cluster| {
             let ghost = cluster.ghost();
+            // The terms whose leader asked another node to take over.
             let mut made_way = ghost.made_way.iter();
             made_way.any(|term| ghost.leaders.contains_key(&(term + 1)))
         },
@@ -181,8 +188,9 @@ fn durability(system: &RaftSystem, cluster: &Cluster<RaftSystem>) -> Judgement {
 
 /// Checks that enough disks have the committed entries at `indices`.
 ///
-/// Consecutive memberships have majorities of different sizes. A commit by one membership is safe
-/// if every majority of the other overlaps with the nodes that have the entry.
+/// If the membership can change, an entry may have been committed by a majority of an earlier
+/// membership, which need not be a majority of the latest one. The entry is still safe if every
+/// majority of the latest membership includes a node that has it.
 pub(super) fn are_durable<A: Scope>(
     system: &RaftModel<A>,
     cluster: &Cluster<RaftModel<A>>,

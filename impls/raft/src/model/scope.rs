@@ -52,6 +52,7 @@ impl Scope for Whole {
     const ABOUT: &'static str = Raft::ABOUT;
     const PART_OF: Option<&'static str> = None;
     const BUGS: &'static [Bug] = BUGS;
+    /// The checks of `Elections` cover the votes.
     const JUDGES_VOTES: bool = false;
 
     fn default_bounds() -> Bounds {
@@ -105,7 +106,8 @@ impl Scope for Elections {
         profiles::elections()
     }
 
-    // These two are inline, so that they are compiled only where they are used.
+    // `#[inline]` delays the compilation of these two until they are used. The usual check converts
+    // to `RaftSystem`, and never calls them.
     #[inline]
     fn properties() -> Vec<Property<RaftModel<Self>>> {
         election_properties()
@@ -127,6 +129,7 @@ pub(super) fn election_properties<A: Scope>() -> Vec<Property<RaftModel<A>>> {
         properties::completeness(),
         liveness::termination(),
     ];
+    // `true` selects only the rule about votes from the rules about single steps.
     own.into_iter().chain(steps::properties(true)).collect()
 }
 
@@ -137,6 +140,7 @@ pub(super) fn election_goals<A: Scope>() -> Vec<Goal<RaftModel<A>>> {
             name: "a second leader is elected",
             about: "leaders were elected in two terms",
             needs: &[(Limit::Elections, 2)],
+            // The *ghost* is the model's record of past leaders and votes.
             reached: |_, cluster| cluster.ghost().leaders.len() > 1,
         },
         Goal {

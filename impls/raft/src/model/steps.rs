@@ -1,4 +1,7 @@
-//! The properties of a single step. They reveal a mistake long before it does harm.
+//! The properties of a single step of a Raft node. They reveal a mistake long before it does harm.
+//!
+//! A *round of reads* is one exchange of heartbeats, by which a leader confirms that it still leads
+//! before it answers the waiting reads.
 
 use std::ptr;
 
@@ -186,6 +189,7 @@ fn latest_in_force(_: &Raft, after: &Raft) -> Judgement {
 }
 
 fn address_stays(before: &Raft, after: &Raft) -> Judgement {
+    // The *roster* has the addresses of the nodes that were added to the cluster.
     let Some(roster) = before.roster().filter(|_| keeps_leading(before, after)) else {
         return Ok(());
     };
