@@ -39,7 +39,7 @@ pub use self::server::SERVER;
 pub type Ballot = (u64, NodeId);
 type Out = Outputs<SingleDecree>;
 
-/// The seeded bugs.
+/// The seeded bugs. The only one is named `hasty`: it sends a message without waiting for the disk.
 pub const BUGS: &[Bug] = &[Bug {
     check_args: words!("--profile whole"),
     ..hasty("a promise is sent before it is durable", "Agreement")

@@ -17,6 +17,7 @@ impl ServerMachine for SingleDecree {
         Ok(Config {
             id: role.node,
             nodes: all_nodes(role).collect(),
+            // A promise waits for the disk, unless the node runs the one seeded bug in `BUGS`.
             promise: gate(role, BUGS)?,
         })
     }
@@ -24,6 +25,7 @@ impl ServerMachine for SingleDecree {
 
 impl Service for SingleDecree {
     fn request(kind: &str, body: &Body) -> Result<u64, Refusal> {
+        // Refuse any other type of request.
         Refusal::unless("propose", kind)?;
         let value = body.get("value").and_then(Json::as_u64);
         value.ok_or_else(|| Refusal::malformed("a whole number from 0", "value"))

@@ -29,10 +29,12 @@ const SLOT: u64 = 1;
 #[derive(Clone, Debug)]
 pub struct SingleDecreeSystem {
     bounds: Bounds,
+    /// Says whether a promise waits for the disk. It does, except with the seeded bug.
     promise: Gate,
     quorums: Quorums,
 }
 
+/// Returns the value that an operation proposes: 10, 11 and so on. Only their difference matters.
 fn value_of(operation: usize) -> u64 {
     10 + operation as u64
 }
@@ -45,6 +47,7 @@ impl ModelSystem for SingleDecreeSystem {
 
     const NAME: &'static str = SingleDecree::NAME;
     const ABOUT: &'static str = SingleDecree::ABOUT;
+    /// Promises that no property notices the shortcuts by which a search skips redundant states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
 
     fn default_bounds() -> Bounds {
@@ -57,6 +60,8 @@ impl ModelSystem for SingleDecreeSystem {
         Self::default_bounds().with(Limit::Elections, 1)
     }
 
+    /// Returns the predefined searches. `behind` names the prefix that a search starts from, and
+    /// `finds` the mistake that it would find if the protocol had it.
     fn profiles() -> Vec<Profile> {
         let three = |proposals| Bounds::of(3).with(Limit::Operations, proposals);
         vec![
@@ -100,6 +105,8 @@ impl ModelSystem for SingleDecreeSystem {
             client,
             operation: value_of(client),
             read: false,
+            // Each proposal is sent after the previous one. The values are interchangeable, so
+            // other orders would add nothing.
             follows: client.checked_sub(1),
         };
         let clients = usize::from(self.bounds.get(Limit::Operations));
@@ -136,6 +143,7 @@ impl ModelSystem for SingleDecreeSystem {
                     ledger.vote(SLOT, ballot, node);
                 }
             }
+            // The node has taken a step, and all its outputs have left, so its new state counts.
             NodeEvent::Shown { node, after, .. } => {
                 if let Some(value) = after.chosen() {
                     ledger.learn(SLOT, &value, node, "Integrity");
@@ -197,6 +205,8 @@ impl ModelSystem for SingleDecreeSystem {
                         let ballots = bounds.get(Limit::Operations) + bounds.get(Limit::Elections);
                         bounds.with(Limit::Elections, ballots + 2)
                     },
+                    // Stopped nodes first restart from their disks, and a path to the goal must
+                    // exist.
                     repairs: true,
                     exists: true,
                 }),
@@ -260,6 +270,7 @@ impl ModelSystem for SingleDecreeSystem {
     }
 }
 
+/// Returns whether any node has a client's request open, in its memory (`believed`).
 fn has_waiting_client(_: &SingleDecreeSystem, cluster: &Cluster<SingleDecreeSystem>) -> bool {
     let mut nodes = cluster.nodes();
     nodes.any(|node| cluster.believed(node).is_asked())
