@@ -46,6 +46,7 @@ impl fmt::Display for CommandResult {
 
 /// Runs a command in `folder`, and appends its output to the file `output`.
 pub async fn run(line: &CommandLine, folder: &Path, output: &Path) -> CommandResult {
+    // `track_fds` passes the result on, and records if the harness has run out of file descriptors.
     let result = track_fds(spawn_and_wait(line, folder, output).await);
     let (is_well, ended, from) = match result {
         Ok((Some(status), from)) => match status.code() {

@@ -1,5 +1,9 @@
 //! A system's *contract*: the faults that it claims to survive, and the number of nodes that it can
 //! serve without. The code that uses a contract checks the names of its faults.
+//!
+//! A fault's limit usually also counts the nodes that other faults have hit. With
+//! `kill.by-itself = "one"`, only the killed nodes count. The map `stands` then has two keys,
+//! `kill` and `kill.by-itself`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -102,7 +106,8 @@ impl Contract {
 
     /// Lists a fault, or replaces its limit.
     pub fn set_limit(&mut self, fault: &str, limit: FaultLimit) {
-        // A reader that knows only the first key keeps to a stricter contract.
+        // Programs that read `stands` directly, and were written before `by-itself`, see only the
+        // first key. They keep to a stricter contract, which is safe.
         self.stands.insert(fault.to_owned(), limit.extent);
 
         let second_key = format!("{fault}{BY_ITSELF}");

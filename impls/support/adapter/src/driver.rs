@@ -272,6 +272,8 @@ impl Driver {
             sleep_until(started + RESTART_AFTER).await;
         }
         slot.started = Some(Instant::now());
+        // `track_fds` passes the result on, and records if the harness has run out of file
+        // descriptors.
         let session = track_fds(self.start()).map_err(|error| {
             let program = self.command.program.display();
             format!("the driver {program} cannot be started: {error}")
@@ -411,6 +413,8 @@ fn handle_reply(line: &[u8], waiting: &Mutex<OpenRequests>) -> Result<(), String
             let why = error_or("the client could not be opened");
             (of_client()?, Completion::Fail(why))
         }
+        // By the drivers' protocol, a `fail` without an error means that the system was available
+        // and said no, as when a cas finds another value.
         "fail" => match answer.error.clone() {
             Some(why) => (of_id()?, Completion::Fail(why)),
             None => (of_id()?, Completion::Refused("refused".to_owned())),
@@ -563,8 +567,8 @@ impl DriverClient {
         };
         let reply = session.request(RequestKey::Invoke(id), &request);
 
-        // If an operation is only acknowledged, the driver's value is dropped, so that the history
-        // keeps the argument.
+        // If an operation is only acknowledged, the driver's value is replaced by null. For a null
+        // result, the history repeats the argument.
         let is_ack = signature(&invocation.f).answer == AnswerKind::Ack;
         let keeps_argument =
             is_ack && invocation.value != Value::Null && !self.driver.has_own_operations;

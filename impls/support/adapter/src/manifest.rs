@@ -102,6 +102,7 @@ impl Manifest {
         let path = PathBuf::from(name);
         let says = read_named(&path, text, chosen);
         let has_files = !shipped::files_of(name).is_empty();
+        // A manifest without files never uses `{here}`, so any existing folder will do.
         let here = PathBuf::from(if has_files { SHIPPED_FOLDER } else { "/" });
         Some(says.map(|says| Manifest { path, here, says }))
     }
@@ -110,6 +111,7 @@ impl Manifest {
     pub(crate) fn supply_files(&self, run: &Path) -> Result<(), String> {
         write_shipped_files(&self.path.to_string_lossy(), &run.join(&self.here))?;
         for service in &self.says.service_tables {
+            // The key `from` names the built-in system whose manifest the service copies.
             if let Some(system) = &service.own.from {
                 write_shipped_files(system, &run.join(SHIPPED_FOLDER).join(&service.name))?;
             }
@@ -120,6 +122,7 @@ impl Manifest {
     /// Returns a copy of the manifest with other node counts for some of its services.
     pub fn with_node_counts(&self, counts: &NodeCounts) -> Result<Manifest, String> {
         let mut manifest = self.clone();
+        // A *stack* is the list of services, in a manifest that has them instead of `[node]`.
         if self.says.stack().is_some() {
             manifest.says.lay_out_services(counts)?;
         }
@@ -349,6 +352,7 @@ fn read_over(
         return Err(mistake(("version", what)));
     }
     says.check_operations().map_err(mistake)?;
+    // The position for errors about `client.services`: that key, or else its table.
     let clients_at = field_offset(text, "services").or_else(|| field_offset(text, "client"));
     says.set_services(services, clients_at.unwrap_or(0))?;
     says.check_service_tables()?;

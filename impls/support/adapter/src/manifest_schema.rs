@@ -3,7 +3,8 @@
 //! Nodes are local or remote. The harness starts and stops the programs of local nodes itself. For
 //! remote nodes, it has their addresses, and commands that control them.
 //!
-//! These types follow the file. [`crate::service`] groups them by the nodes that they describe.
+//! These types follow the file. [`crate::service`] groups them by the nodes that they describe. A
+//! *stack* is the list of services, in a manifest that has `[service.NAME]` instead of `[node]`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -471,6 +472,7 @@ impl ManifestSchema {
         self.check_varied_settings()
             .map_err(|what| ("vary", what))?;
         if let Some(test) = &self.test {
+            // With a Compose file, the images may contain the tests, so the table needs no command.
             test.check(!self.compose_services.is_empty())?;
             self.check_service_names(test.texts())
                 .map_err(|what| ("test", what))?;
@@ -480,6 +482,7 @@ impl ManifestSchema {
             return Ok(());
         }
 
+        // Check the table `[membership]`.
         self.check_changes()?;
         self.node.check(&self.nodes)?;
         self.check_service(self.client_service())
@@ -499,6 +502,7 @@ impl ManifestSchema {
         service
             .check_contract()
             .map_err(|what| ("contract", what))?;
+        // The inventory lists all the service's texts that may have placeholders.
         self.check_service_names(service.inventory().texts())
             .map_err(|what| ("node", what))
     }

@@ -1,5 +1,8 @@
 //! Implements `System` and its related traits for a third-party system that a manifest describes.
 //! The harness uses them to start and probe the nodes, and to create clients.
+//!
+//! `manifest.says` is the parsed content of the manifest. A *driver* is the program that performs
+//! the clients' operations.
 
 mod changes;
 mod node;
@@ -67,6 +70,8 @@ impl ManifestSystem {
             .0
             .first()
             .map(|word| word.fill(&manifest.here));
+        // `modules` lists the Python modules that the driver imports. If there are any, look for an
+        // interpreter that has them.
         let driver = driver.map(|name| match client.modules.is_empty() {
             true => manifest.program(&name, &client.needs),
             false => find_python(&manifest, &name),
@@ -193,6 +198,7 @@ impl ManifestSystem {
             let output = antithesis::output_folder(folder, antithesis::DRIVER);
             let supplied = antithesis::supply(&mut command.environment, &output);
             supplied.map_err(|error| format!("cannot create {}: {error}", output.display()))?;
+            // Tell the driver the path of the run's `stop-faults` program, as Antithesis does.
             antithesis::supply_stop_faults(&mut command.environment, folder);
         }
         Ok(command)
@@ -210,6 +216,7 @@ fn find_programs(manifest: &Manifest) -> Result<(), String> {
             manifest.service_program(service, name)?;
         }
         for command in inventory.member_commands {
+            // The first word of the command is its program. `parts` splits a word at `{member}`.
             let name = command.0[0].parts()[0].fill_without_node(&manifest.here);
             manifest.service_program(service, &name)?;
         }
@@ -257,6 +264,7 @@ impl System for ManifestSystem {
 
     fn command(&self, plan: &NodePlan) -> CommandLine {
         let command = self.node(plan).start_command();
+        // A deed is a command from the manifest that controls a node; see `deed` below.
         command.expect("nodes that run elsewhere are started by a deed")
     }
 
@@ -324,6 +332,7 @@ impl System for ManifestSystem {
         Some(&self.manifest.path)
     }
 
+    /// Returns the options for a node's process, such as its user and the signal that stops it.
     fn manners(&self, plan: &NodePlan) -> ProcessOptions {
         // Use the original manifest: these options do not change with a node's settings.
         ServiceNode::new(&self.manifest, plan).process_options()
@@ -365,6 +374,7 @@ impl System for ManifestSystem {
         Some(node.command_line(command))
     }
 
+    /// Returns whether the commands of a manifest's fault name a node, and so run for each target.
     fn is_of_nodes(&self, fault: &str) -> bool {
         let fault = self.manifest.says.fault(fault);
         fault.is_some_and(FaultTable::is_of_nodes)
@@ -419,6 +429,8 @@ impl System for ManifestSystem {
         if self.stack().is_some() {
             return Vec::new();
         }
+        // The setup commands run once, with the placeholders of the first node. They act as
+        // clients, so they reach the other nodes at the addresses for clients.
         self.service_setup_commands(&plans[0].seen_by_clients(plans))
     }
 

@@ -1,6 +1,7 @@
-//! Runs a model: a program that answers each line of JSON with one line of JSON.
+//! Runs a user's model of an object, against which a history is checked. The model is a program
+//! that answers each line of JSON with one line of JSON.
 //!
-//! A search waits for every reply, so the exchange blocks and needs no second thread. A watchdog
+//! The checker waits for every reply, so the exchange blocks and needs no second thread. A watchdog
 //! kills a model that does not reply, which ends the wait.
 
 use std::collections::VecDeque;
@@ -70,8 +71,8 @@ impl ModelProcess {
         let cannot_start =
             |error| format!("cannot be started: {}: {error}", command.program.display());
         let mut command = command.clone();
-        // The helpers' folder is removed on return. Python has imported them by the time it
-        // replies.
+        // Supply the Python modules that a model can import, such as `tribunal_model`. Their
+        // temporary folder is removed on return. Python has imported them by the time it replies.
         let _helpers = python_helpers::supply_briefly(&mut command).map_err(cannot_start)?;
         let mut process = ModelProcess::spawn(&command, folder).map_err(cannot_start)?;
 
@@ -163,6 +164,7 @@ impl ModelProcess {
         let lines = lines.unwrap_or_default();
         match cause_in(&lines).or_else(|| log_tail(lines, 1).pop()) {
             Some(why) => format!("{how}: {why}"),
+            // `serve` is the function of `tribunal_model` that answers the requests.
             None => format!("{how} and printed nothing; does it call `serve`?"),
         }
     }

@@ -110,6 +110,8 @@ fn spawn_and_wait(
     must_stop: &dyn Fn(Duration) -> bool,
 ) -> io::Result<Option<CheckerOutput>> {
     let mut line = command.clone();
+    // Put Tribunal's Python modules on the checker's path, in a temporary folder that lasts until
+    // this function returns.
     let _helpers = python_helpers::supply_briefly(&mut line)?;
     let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
     let mut command = blocking_command(&line, folder);

@@ -10,7 +10,9 @@ pub(crate) const DRIVER: &str = include_str!("../templates/tribunal_driver.py");
 const MODEL: &str = include_str!("../templates/tribunal_model.py");
 
 /// The name and source of the module that Python runs at startup, even for a script that imports
-/// none of the helpers.
+/// none of the helpers. It ends a model or a checker after an exception that Python would only
+/// print, such as one in a thread. Such a checker may have missed a violation, and would still exit
+/// with 0.
 const STARTUP: (&str, &str) = (
     "sitecustomize.py",
     include_str!("../templates/sitecustomize.py"),

@@ -219,7 +219,8 @@ impl NodeProbe {
         }
     }
 
-    /// Returns this probe for the matching port of another node.
+    /// Returns this probe for another node, if all nodes share 127.0.0.1 and each has its own list
+    /// in `ports`. The probe's port becomes the port at the same position in the list of `node`.
     pub(crate) fn for_node(&self, ports: &LocalhostPorts, node: NodeNumber) -> NodeProbe {
         let mut probe = self.clone();
         if let NodeProbe::Tcp(Some(port))
@@ -242,6 +243,7 @@ impl NodeProbe {
 
     /// Like [`NodeProbe::ask`], and returns the term if its pattern has found one.
     pub(crate) async fn probe(&self, context: TemplateContext<'_>) -> Result<Option<u64>, String> {
+        // A probe needs a node. A context has none only for texts such as the driver's command.
         let plan = context.plan.ok_or("no node is meant")?;
         let reach = |port| context.reach(port).ok_or("no node is meant");
 
@@ -353,7 +355,8 @@ async fn https_get(at: &HostPort, path: &str, here: &Path) -> Result<(), String>
 }
 
 async fn run_command(words: &[String], here: &Path) -> Result<(), String> {
-    // Run this program's own command directly: a process would cost the run time.
+    // Shipped manifests probe for the leader with `{tribunal} driver SYSTEM leads ADDRESS`. That is
+    // this very program, so call its function directly: a process would cost the run time.
     if let [program, driver, system, leads, address] = words
         && [driver, leads] == ["driver", "leads"]
         && std::env::current_exe().is_ok_and(|own| own == Path::new(program))

@@ -3,6 +3,9 @@
 //!
 //! Code that deals with a node asks [`ManifestSchema::service_of`] instead of reading the tables of
 //! the manifest. A [`Service`] borrows from these tables, so the two always agree.
+//!
+//! The *stack* is the list of services of a manifest with `[service.NAME]` tables. It numbers their
+//! nodes, beginning with those of the service that gets the clients.
 
 // Tables are destructured without `..` in this module, so a new key compiles only once it is
 // handled here.
@@ -111,6 +114,7 @@ impl ManifestSchema {
 
     /// The service to which clients and tests send their requests; the first, if there are several.
     pub fn client_service(&self) -> Service<'_> {
+        // The nodes of the clients' service are numbered first.
         self.service_of(1)
     }
 

@@ -24,6 +24,7 @@ pub(crate) fn check_chosen(manifest: &Path, text: &str, chosen: &Settings) -> Re
     let Ok(mut fields) = toml_fields::parse(text) else {
         return Ok(());
     };
+    // A service with `from = "etcd"` adds the settings of that shipped system to `[settings]`.
     if expand_shipped_services(&mut fields).is_err() {
         return Ok(());
     }

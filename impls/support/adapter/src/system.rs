@@ -15,8 +15,8 @@ use crate::program_info::ProgramInfo;
 use crate::settings::Settings;
 use crate::stack::Stack;
 
-/// The file that a node leaves in its folder when it notices that the nodes flood each other. The
-/// file describes the evidence in words.
+/// The file that a node leaves in its folder when it notices that the nodes flood each other: they
+/// send more messages than can ever be delivered. The file describes the evidence in words.
 pub const FLOOD_FILE: &str = "flood.txt";
 
 /// A future that a trait object can return.
@@ -41,7 +41,8 @@ pub struct NodePlan {
     pub data: PathBuf,
     /// The name of this cluster, which is unique on the host.
     pub cluster: String,
-    /// The file for the node's trace, if it should write one.
+    /// The file for the node's *trace*, if it should write one. A trace records the inputs of a
+    /// built-in node, so that its steps can be replayed and checked.
     pub trace: Option<PathBuf>,
 }
 
@@ -217,10 +218,12 @@ impl Default for NodeTimeouts {
     }
 }
 
-/// The output after which a node should crash itself.
+/// The output after which a node should crash itself. An *output* is a message, a response or a
+/// write to disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashPlace<'a> {
-    /// The output.
+    /// The kind of output: `send`, `answer`, `early-send`, `early-answer`, `persist` or
+    /// `persist-asked`.
     pub after: &'a str,
     /// The kind of message or record, if it matters.
     pub of: Option<&'a str>,
@@ -393,7 +396,8 @@ pub trait System: Send + Sync {
         None
     }
 
-    /// The options for a node's process, apart from its command line.
+    /// Returns the options for a node's process apart from its command line, such as its user and
+    /// the signal that stops it.
     fn manners(&self, plan: &NodePlan) -> ProcessOptions {
         let _ = plan;
         ProcessOptions::default()
@@ -432,13 +436,15 @@ pub trait System: Send + Sync {
         self.damageable()
     }
 
-    /// The command for an action on a node, if there is one.
+    /// Returns the manifest's command for an administrative action (a *deed*) on a node, if there
+    /// is one.
     fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
         let _ = (deed, plan);
         None
     }
 
-    /// Returns whether a fault from the manifest is installed on each node, rather than once.
+    /// Returns whether the manifest's fault with this name is installed on each target node, rather
+    /// than once for the whole cluster.
     fn is_of_nodes(&self, fault: &str) -> bool {
         let _ = fault;
         false
@@ -479,7 +485,8 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// The maintenance command with this name for a running node, if there is one.
+    /// Returns the command with this name from the manifest's `[maintenance]`, if there is one.
+    /// Such a command is an operator's routine work on a running node, such as a compaction.
     fn maintenance_command(&self, name: &str, plan: &NodePlan) -> Option<CommandLine> {
         let _ = (name, plan);
         None

@@ -78,7 +78,8 @@ struct NodeList {
 pub const NODE_PLACEHOLDERS: [&str; 7] =
     ["node", "number", "index", "port", "host", "data", "folder"];
 
-/// Placeholders that do not depend on a node.
+/// The placeholder that an error message offers for a text without a node. `{tribunal}` is allowed
+/// there too.
 const ANYWHERE: &str = "{here}";
 
 /// The values of placeholders.
@@ -88,7 +89,8 @@ pub struct TemplateContext<'a> {
     pub plan: Option<&'a NodePlan>,
     /// The manifest's folder. A relative path is within the folder of the run.
     pub here: &'a Path,
-    /// The addresses of nodes that run elsewhere.
+    /// The manifest's description of the nodes: their host names, their addresses if they run
+    /// elsewhere, or the list of services (the *stack*).
     pub nodes: Option<&'a Nodes>,
 }
 
@@ -96,6 +98,7 @@ impl TemplateContext<'_> {
     /// The host and port at which the node is reached. The default `port` is its first port.
     pub fn reach(&self, port: Option<u16>) -> Option<(String, u16)> {
         let plan = self.plan?;
+        // `place` is the node's address in the manifest, if the node runs elsewhere.
         let place = self.nodes.and_then(|nodes| nodes.place(plan.node));
         let at = plan.client_listen;
         let host = place.map_or_else(|| at.ip().to_string(), |place| place.host.clone());
@@ -220,7 +223,9 @@ impl Template {
         })
     }
 
-    /// Returns whether the text is the same for every node.
+    /// Returns whether the text can be filled in without any node: it has no placeholder except
+    /// `{here}` and `{tribunal}`. A text with `{run}` or `{n2}` needs a node's plan, although it
+    /// does not name that node, so neither this nor `is_for_one` holds for it.
     pub fn is_for_all(&self) -> bool {
         let same = |token: &Token| matches!(token, Token::Text(_) | Token::Here | Token::Tribunal);
         self.tokens.iter().all(same)
@@ -557,7 +562,9 @@ parsed_from_text!(Template, Template::parse);
 pub struct GlobalTemplate(Template);
 
 impl GlobalTemplate {
-    /// Parses a text. An unknown placeholder is an error, and so is a placeholder for a node.
+    /// Parses a text. An unknown placeholder is an error, and so is a placeholder for a node. Such
+    /// texts are in a driver's command, and a driver learns the nodes from its first request,
+    /// `hello`.
     pub fn parse(text: &str) -> Result<GlobalTemplate, String> {
         let template = Template::parse(text)?;
         match template.is_for_all() {

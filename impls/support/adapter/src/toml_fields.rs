@@ -71,7 +71,8 @@ impl<'de> Visitor<'de> for LineWriter {
     }
 }
 
-/// Parses a file whose tables are merged before [`read_value`] reads them.
+/// Parses a file into a table. The caller can change the table, for example to insert settings,
+/// before [`read_value`] reads it.
 pub fn parse(text: &str) -> Result<DeTable<'_>, TomlError> {
     let table = DeTable::parse(text).map_err(|error| {
         let at = error.span().map(|span| span.start);
@@ -286,7 +287,8 @@ impl<'de> Deserializer<'de> for ValueReader<'de> {
             DeValue::Boolean(is_so) => visitor.visit_bool(is_so),
             DeValue::Array(items) => visitor.visit_seq(ArrayAccess(items.into_iter())),
             DeValue::Table(table) => visitor.visit_map(TableAccess::new(table)),
-            // No field has this type, so this produces the usual error.
+            // No field has this type, so treat it as an empty table. Most fields refuse that with
+            // the usual error, but a struct whose fields all have defaults accepts it.
             DeValue::Datetime(_) => visitor.visit_map(TableAccess::new(DeTable::default())),
         }
     }
@@ -303,6 +305,8 @@ impl<'de> Deserializer<'de> for ValueReader<'de> {
         visitor.visit_newtype_struct(self)
     }
 
+    /// Reads a variant from its name. Variants with content, which are written as tables, are not
+    /// supported.
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _name: &'static str,

@@ -1,5 +1,6 @@
-//! Parses the JSON that the SDKs write, even where a strict parser gives up: at `NaN` and `-inf`,
-//! at deep nesting, at half of a surrogate pair, and at the end of a line that is cut off.
+//! Parses the JSON that Antithesis's SDKs write for a program's assertions, even where a strict
+//! parser gives up: at `NaN` and `-inf`, at deep nesting, at half of a surrogate pair, and at the
+//! end of a line that is cut off.
 //!
 //! This module only finds the boundaries of values, and `serde_json` parses each value. So a
 //! malformed value does not hide the others.

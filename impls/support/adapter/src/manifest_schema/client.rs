@@ -1,4 +1,7 @@
 //! `[client]`: a driver, or a known protocol.
+//!
+//! The key `needs` tells the user how to install a missing driver. It is only shown in an error,
+//! and never executed.
 
 // A key that is parsed must also be used or refused.
 #![deny(dead_code, unused_variables)]
@@ -242,7 +245,9 @@ impl ManifestSchema {
             return Ok(());
         };
 
-        // This lets a setting turn an operation off. A user's driver may have one of that name.
+        // With an entry such as `"{set:cas}"`, a user can remove an operation by setting it to
+        // `off`. This applies only to built-in drivers, because a user's driver may have an
+        // operation of that name.
         self.operations.retain(|f| f != "off");
 
         let known = protocol.operations;

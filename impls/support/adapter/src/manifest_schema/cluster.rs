@@ -174,6 +174,7 @@ impl ManifestSchema {
             let what = "expected no `hosts` for nodes that run elsewhere; [nodes] takes names too";
             return Err(("hosts", what.to_owned()));
         };
+        // A run has at most 64 nodes. If the file sets their number, the names must match it.
         if hosts.len() > 64 || has_count && hosts.len() != usize::from(count) {
             let what = format!(
                 "expected a name for each of {count} nodes, not {}",

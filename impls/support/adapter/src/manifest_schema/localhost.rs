@@ -77,7 +77,7 @@ impl ManifestSchema {
     }
 
     /// Checks that the probes name listed ports. Also sets the number of nodes from the list,
-    /// unless the file sets it (`has_count`).
+    /// unless the file sets it (`has_count`). The error has the wrong field, and advice.
     pub(crate) fn apply_localhost_ports(
         &mut self,
         has_count: bool,

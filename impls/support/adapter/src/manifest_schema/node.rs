@@ -82,7 +82,7 @@ pub struct Program {
     pub prepare: CommandList,
     /// The settings that differ for the first node of its service.
     pub on_first_node: Settings,
-    /// The settings that differ for every start after the first.
+    /// The settings that differ for every start of a node after the cluster has first served.
     pub on_restart: Settings,
     /// Patterns that no log line may match.
     pub log_never: Vec<Pattern>,
@@ -354,7 +354,9 @@ impl NodeTable {
     }
 
     fn read(fields: NodeFields) -> Result<NodeTable, String> {
-        // Without a probe, any running node may lead, and the run picks one by its log.
+        // If `log-means` has a pattern for `leads`, the logs show the leader, and no probe is
+        // needed. The probe `Running` then makes every running node a candidate, and the run picks
+        // one by its log.
         let logs_leader = fields.log_means.as_ref().and_then(LogMeanings::leads);
 
         let ports = match (&fields.ports, &fields.localhost_ports) {

@@ -80,7 +80,8 @@ pub(crate) struct ServiceTable {
     pub name: String,
     pub node: NodeTable,
     pub own: ServiceFields,
-    /// The service's place among all nodes. Only [`ManifestSchema::lay_out_services`] knows it.
+    /// The list of all services, and this service's position in it. It is a placeholder until
+    /// [`ManifestSchema::lay_out_services`] sets it.
     pub nodes: Nodes,
     /// The positions of the table and of its `depends-on` in the file.
     at: usize,
@@ -307,7 +308,9 @@ impl ManifestSchema {
         }
         self.stack = Some(stack);
 
-        // Programs that know only `[node]` see the service that clients use.
+        // `Stack::new` numbers the nodes of the clients' service first, so node 1 belongs to it.
+        // Copy that service to `node` and `nodes`, for users of this crate that read only these
+        // fields.
         if let Some(table) = self.service_table_of(1).cloned() {
             (self.node, self.nodes) = (table.node, table.nodes);
         }
@@ -422,7 +425,9 @@ fn choose_client_services(
         return Err("expected a service without `once`, which runs during the load".to_owned());
     };
 
-    // Tests name the services that they use, so a guess only decides their `{address}`.
+    // A driver needs the right service, so an uncertain guess is an error. Without a driver, the
+    // clients are the user's test commands. They name the services that they use, and the guess
+    // only decides the value of `{address}` in them.
     let is_certain = outermost.len() == 1 || lasting.len() == 1;
     if manifest.client.has_driver() && !is_certain {
         return Err(format!(

@@ -37,7 +37,7 @@ const MERGED_TABLES: [&str; 6] = [
     "maintenance",
 ];
 
-/// The tables whose keys are names of settings.
+/// The tables whose keys are names of settings: `join` of `[membership]`, and `to` of `[upgrade]`.
 const TABLES_OF_SETTINGS: [&str; 2] = ["join", "to"];
 
 /// The shipped system that describes no server, because its nodes are the user's program.
@@ -88,7 +88,8 @@ fn expand<'a>(name: &str, service: &mut DeTable<'a>) -> Result<DeTable<'a>, Toml
         place,
         settings: &settings,
     };
-    // The service's own value wins, except in the tables that are merged.
+    // The service's own value wins, except in the tables that are merged. `false` says that the
+    // top-level keys are not names of settings.
     for (key, value) in adaptation.table(keys, false) {
         let is_merged = MERGED_TABLES.contains(&&**key.get_ref());
         let own = service.get_mut(&**key.get_ref()).map(Spanned::get_mut);

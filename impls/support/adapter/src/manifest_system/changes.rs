@@ -70,7 +70,7 @@ impl NodeStage {
 /// The manifest for each stage of each service, and the stage of each node.
 #[derive(Debug)]
 pub(super) struct NodeManifests {
-    /// The manifest without changed settings.
+    /// The original manifest, without changed settings.
     first: Manifest,
     /// The manifests that differ from `first`, by their changed settings.
     changed: FrozenMap<Settings, Box<Manifest>>,
@@ -81,6 +81,7 @@ pub(super) struct NodeManifests {
 
 impl NodeManifests {
     pub fn new(manifest: &Manifest) -> Result<NodeManifests, String> {
+        // Fail early if a program is missing.
         find_programs(manifest)?;
 
         let mut stages = BTreeMap::<NodeNumber, NodeStage>::new();
@@ -182,6 +183,8 @@ impl Versions for ManifestSystem {
 
         // A missing script would look like a crash of that version.
         let command = next.program().map(|it| &it.command.0);
+        // In a command such as `python3 {here}/node.py`, the second word is the script. Its path is
+        // known here only if it is the same for all nodes.
         let script = command
             .and_then(|words| words.get(1))
             .filter(|it| it.is_for_all());
@@ -273,6 +276,8 @@ impl MemberCommands for ManifestSystem {
         self.member_command(&self.membership(plan.node).add, plan, via)
     }
 
+    /// Empties the data folder of a removed node. Its next start counts as a first start, with the
+    /// `join` settings of `[membership]`.
     fn reset(&self, plan: &NodePlan) -> Result<(), String> {
         self.nodes.update(plan.node, |it| {
             it.has_joined = true;

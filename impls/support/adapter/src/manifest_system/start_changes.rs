@@ -17,6 +17,7 @@ impl StartChanges for ManifestSystem {
     fn check_settings(&self, node: NodeNumber, settings: &Settings) -> Result<(), String> {
         find_programs(&self.manifest.with_settings(settings)?)?;
 
+        // The node's service as the manifest describes it, without the changed settings.
         let usual = self.manifest.says.service_of(node);
         // Refuse each changed setting that would make no difference to this node.
         for (name, value) in settings {
@@ -50,6 +51,7 @@ impl StartChanges for ManifestSystem {
         self.write_changed_files(plan, &before)
     }
 
+    /// Writes the manifest's files again that a node has lost when its data folder was emptied.
     fn restore_files(&self, plan: &NodePlan) -> Result<(), String> {
         let mut files = self.node(plan).files();
         files.retain(|(name, _)| !plan.data.with_file_name(name).exists());

@@ -104,7 +104,8 @@ impl<'a> Inventory<'a> {
             programs,
             environment,
             files,
-            // Only the harness reads these paths, and it connects to none of them.
+            // These paths name no program. A host name in them is only part of a file's name, and
+            // need not resolve.
             logs: _,
             // These settings only take effect through `{set:…}` in a text, and the texts are listed
             // anyway.

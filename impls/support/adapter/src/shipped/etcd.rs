@@ -18,7 +18,7 @@ mod watcher;
 
 const PORT: u16 = 2379;
 
-/// Creates a client whose reads go through a quorum.
+/// Creates a client whose reads go through a quorum. In etcd's terms, they are not `serializable`.
 pub fn client(access: Access, address: &str) -> OpHandler {
     let mut at = Gateway::new(host_port(address, access.port.unwrap_or(PORT)));
     let token = encode(&Value::Text(lock_token()));
@@ -80,6 +80,7 @@ fn perform(at: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value,
         }
         // A write to any key raises the revision, so the revision serves as a unique id.
         ("generate", _) => revision_of(&at.post("kv/put", &put(&Value::Null))?),
+        // `store` and `erase` serve the check of watches, which needs the revision of each change.
         ("store", value) => revision_of(&at.post("kv/put", &put(value))?),
         ("erase", _) => match at.post("kv/deleterange", &json!({ "key": key }))? {
             answer if answer["deleted"] == "1" => revision_of(&answer),
@@ -99,7 +100,8 @@ fn perform(at: &mut Gateway, op: &DriverOp, serializable: bool) -> Result<Value,
     }
 }
 
-/// Returns whether a node believes that it is the leader.
+/// Returns whether a node believes that it is the leader. Uses etcd's default port, unless the
+/// address has one.
 pub fn is_leader(address: &str) -> bool {
     let status = Gateway::new(host_port(address, PORT)).post("maintenance/status", &json!({}));
     status.is_ok_and(|status| {

@@ -79,7 +79,8 @@ pub const MANIFESTS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The first entries of [`MANIFESTS`]. Their number is part of this type, so it must not change.
+/// The first entries of [`MANIFESTS`], kept for programs that use this crate. Their number is part
+/// of this public type, so it must not change.
 pub const SYSTEMS: [(&str, &str); 14] = *MANIFESTS.first_chunk().unwrap();
 
 /// The names and texts of the files next to a manifest, such as a driver in Python.
@@ -148,7 +149,8 @@ struct DriverOp {
     f: String,
     key: Value,
     value: Value,
-    /// The host that performed the operation, if the handler records it.
+    /// The host that performed the operation, if the handler records it. After a redirect in Redis,
+    /// it differs from the node that was asked.
     #[serde(skip)]
     answered_by: OnceCell<String>,
 }
@@ -172,6 +174,8 @@ type OpHandler = Box<dyn FnMut(&DriverOp) -> Result<Value, OpError>>;
 ///
 /// For etcd, `remove` and `add` with the address of a member and a peer URL change the members.
 /// `compact` and `defragment` with an address maintain a node, and `digest` prints its keys.
+///
+/// For Maelstrom, `node` with further arguments runs a node instead of the driver.
 ///
 /// # Errors
 ///
@@ -202,6 +206,7 @@ pub fn drive(system: &str, arguments: &[String]) -> io::Result<bool> {
 
 /// Serves the harness's requests until the input ends. Each client has a thread of its own.
 fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()> {
+    // The harness passes the server's port and login as JSON, in `TRIBUNAL_ACCESS`.
     let access: Access = match std::env::var(VARIABLE) {
         Ok(text) => serde_json::from_str(&text)?,
         Err(_) => Access::default(),
@@ -233,6 +238,7 @@ fn serve_requests(protocol: &'static protocols::ClientProtocol) -> io::Result<()
                     let _ = ask.send(line.asked);
                 }
             }
+            // The only other type of request is `close`.
             _ => drop(clients.remove(&client)),
         }
     }

@@ -29,6 +29,7 @@ const ERROR_PREFIX: &str = "redis returned: ";
 struct RedisClient {
     access: Access,
     node: HostPort,
+    /// The value that identifies this client as the holder of a lock.
     token: String,
     /// The idle connections, by server. A connection is here only while it has no open command.
     idle: HashMap<HostPort, Connection>,
@@ -66,7 +67,9 @@ impl RedisClient {
         let mut first = self.node.clone();
         for _ in 0..=REDIRECTS_MAX {
             let (at, mut server) = self.find_leader(first).map_err(|failure| match failure {
-                // The operation has not been sent yet, so it has definitely failed.
+                // The operation has not been sent yet, so it has definitely failed. A read stays
+                // unknown: its failure would count as a refusal, and a node that hangs has refused
+                // nothing.
                 OpError::Unknown(why) if op.f != "read" => OpError::Failed(why),
                 other => other,
             })?;
@@ -263,8 +266,8 @@ fn log_in(access: &Access, at: &HostPort) -> Result<TcpStream, OpError> {
             reply => reply,
         };
         match reply {
-            // A Sentinel may have no password, and then refuses `AUTH`. Only a wrong password is an
-            // error.
+            // A Sentinel may have no password, and then refuses `AUTH`. So ignore every refusal
+            // except `WRONGPASS`.
             Err(OpError::Failed(why)) if !why.contains("WRONGPASS") => {}
             other => drop(other?),
         }

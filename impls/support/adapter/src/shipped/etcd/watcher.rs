@@ -116,7 +116,8 @@ fn end_at_compaction(
     }
 
     // After a snapshot, some versions compare the compaction with the revision at which the stream
-    // began (etcd-io/etcd#15271). No event is lost, so a new stream can continue.
+    // began (etcd-io/etcd#15271). No event is lost then, so do not report a compaction. Fail only
+    // this watch; the next one opens a new stream.
     if first < oldest && oldest <= from {
         return Err(OpError::Failed(format!(
             "etcd ended the stream at an earlier compaction, to revision {oldest}"

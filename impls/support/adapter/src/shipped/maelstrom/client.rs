@@ -1,5 +1,9 @@
 //! Maelstrom clients. They turn operations into requests, and accept only the responses that
 //! Maelstrom accepts (`doc/workloads.md`).
+//!
+//! Messages travel through the *hub* (`hub.rs`), which holds one connection to each node. At the
+//! node, a *bridge* (`node.rs`) passes them to the user's program. Clients leave `dest` empty, and
+//! the bridge fills in its node's name.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;

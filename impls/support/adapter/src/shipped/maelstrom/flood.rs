@@ -1,4 +1,6 @@
-//! Detects that nodes flood each other: they send more messages than can ever be delivered.
+//! Detects that nodes flood each other: they send more messages than can ever be delivered. The
+//! process that wraps each Maelstrom node (`node.rs`) watches its queues in this way. It has one
+//! queue for each peer, and one for the input of the node's own program.
 //!
 //! The sign is a long queue that keeps growing although its receiver runs. A limit on messages per
 //! second would depend on the host.
@@ -8,7 +10,8 @@ use std::time::Duration;
 
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The number of samples in which a queue must grow. The burst after a heal is over sooner.
+/// The number of samples in which a long queue must grow. They need not be consecutive, but the
+/// count starts again when the queue is short. The burst after a heal is over sooner.
 const GROWING_SAMPLES: u32 = 4;
 
 /// The length from which a queue for a peer counts as long. Clients cause at most a few thousand

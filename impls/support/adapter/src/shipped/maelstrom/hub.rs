@@ -71,6 +71,9 @@ pub fn serve(nodes: &BTreeMap<String, String>) {
                     while LINKS.lock().len() < count && began.elapsed() < START_TIMEOUT {
                         thread::sleep(REDIAL);
                     }
+                    // The empty first message tells the node's bridge (`node.rs`) that this
+                    // connection is the driver's. The bridge does not read its `dest`.
+                    //
                     // Write from a separate thread, so that a paused node does not block clients.
                     let hello = Message::new(DRIVER, "", json!({})).line();
                     let mut all = [hello].into_iter().chain(lines);
@@ -101,6 +104,8 @@ fn receive(stream: TcpStream, address: &str, services: &Mutex<KvServices>) -> io
         if NAMES.contains(&&*message.dest) {
             send(address, &message.reply(services.lock().answer(&message)));
         } else if let Some((_, inbox)) = CLIENTS.lock().get(&message.dest) {
+            // A client's response goes into the history, so parse it again without rounding long
+            // numbers.
             let exact: Message = serde_json::from_str(&quote_long_numbers(&line))?;
             let _ = inbox.send(Some((address.to_owned(), Json::Object(exact.body))));
         }

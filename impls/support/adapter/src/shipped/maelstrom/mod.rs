@@ -21,8 +21,9 @@ pub use node::run;
 
 const PORT: u16 = 7000;
 
-/// The sender of the driver's own messages to a node's bridge (see `node`). The first message is
-/// empty. Any later message has a `text` that says what is wrong with a response.
+/// The sender of the driver's own messages to a node's *bridge*, the process that runs the node's
+/// program (see `node`). The first message is empty, and only identifies the driver's connection.
+/// Any later message has a `text` that says what is wrong with a response.
 const DRIVER: &str = "driver";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

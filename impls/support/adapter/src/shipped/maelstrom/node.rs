@@ -3,6 +3,11 @@
 //!
 //! The program sees only lines of JSON. Between nodes they travel over TCP, so that all faults of
 //! the harness apply: a message is lost if its receiver is down, and delayed if the link is cut.
+//!
+//! The *driver* is the process that runs the clients, and Maelstrom's *services*: stores such as
+//! `lin-kv` that every node can call. `NAMES` lists them. In a *flood*, nodes send more messages
+//! than can ever be delivered. A *gauge* counts the messages of a queue, so that a flood is
+//! noticed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -78,6 +83,9 @@ struct NodeBridge {
 /// Runs a node until its program ends. The arguments are the node, its address, all nodes with
 /// their addresses, the workload, the topology, the latency in milliseconds, its distribution, the
 /// name of the first node, and the program.
+///
+/// The result means success, and is never `Ok(false)`. Usually, another thread exits the process
+/// first, with the program's exit code.
 pub fn run(arguments: &[String]) -> io::Result<bool> {
     let [
         name,
@@ -213,6 +221,7 @@ fn write_input(
 ) -> io::Result<()> {
     for (id, line) in lines.into_iter().enumerate() {
         gauge.count_taken();
+        // A growing queue counts as a flood only while its receiver runs, and is not paused.
         gauge.count_sign_of_life();
         let has_id =
             line.contains("\"id\"") && line.parse::<Json>().is_ok_and(|it| it.get("id").is_some());

@@ -100,6 +100,8 @@ impl KvServices {
         if let Ok((_, Some(value))) = &answer {
             state.insert(key, value.clone());
         }
+        // Add a state even if the request has failed on the latest one. The new state is then a
+        // copy.
         self.changes += 1;
         self.states.push_back(state);
         if self.states.len() > STATES {
@@ -144,6 +146,7 @@ fn apply(now: Option<&Json>, request: &Message) -> Result<(Json, Option<Json>), 
         },
         "write" => Ok((json!({ "type": "write_ok" }), Some(field("value")))),
         "cas" => {
+            // Only `lin-kv` and `seq-kv` support `create_if_not_exists`.
             let creates = field("create_if_not_exists") == true && request.dest != "lww-kv";
             match now {
                 None if !creates => Err((20, "key does not exist")),
