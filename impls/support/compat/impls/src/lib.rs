@@ -18,7 +18,8 @@ pub mod systems {
         tribunal_detectors::ACCRUAL,
     ];
 
-    /// The example state machines, each with its single seeded bug.
+    /// The example state machines, each with its single seeded bug: single-decree Paxos, two-phase
+    /// commit of one transaction, and a lock.
     pub static EXAMPLES: &[BuiltIn] = &[
         tribunal_single_decree::SERVER,
         examples::EXAMPLES[0],
