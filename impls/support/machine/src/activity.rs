@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use crate::machine::NodeId;
 use crate::sorted::Set;
 
-/// The peers that were heard since the last `call`. A state machine calls that method whenever one
-/// of its timers expires, and suspects all peers that are missing. So it always suspects stopped
-/// nodes in the end. It also suspects other nodes by mistake while messages take longer than this
-/// timer.
+/// The peers that were heard since the last *roll call*, which is the method `call`. A state
+/// machine holds a roll call whenever one of its timers expires, and suspects all peers that are
+/// missing. So it always suspects stopped nodes in the end. It also suspects other nodes by mistake
+/// while messages take longer than this timer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ActivityTracker {
     heard: Set<NodeId>,
@@ -20,7 +20,8 @@ impl ActivityTracker {
         self.heard.insert(from);
     }
 
-    /// Returns the peers that were heard since the last call, and starts again.
+    /// Holds a roll call: returns the peers that were heard since the previous one, and starts
+    /// again.
     pub fn call(&mut self) -> BTreeSet<NodeId> {
         std::mem::take(&mut self.heard).iter().copied().collect()
     }

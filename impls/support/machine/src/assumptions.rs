@@ -1,4 +1,6 @@
 //! The assumptions that a protocol makes about its links and nodes, as its paper does.
+//!
+//! A *host* is whatever runs a state machine: a search, a simulation or a server.
 
 use crate::machine::{Channel, Machine};
 
@@ -29,7 +31,8 @@ pub enum Assumption {
 pub enum Links {
     /// [`Channel::Unordered`].
     Lossy,
-    /// [`Channel::Fifo`].
+    /// [`Channel::Fifo`]. A *session* is like a TCP connection: its messages arrive in order, and
+    /// those in flight are lost when it breaks.
     Sessions,
     /// [`Assumption::ReliableLinks`].
     Reliable,

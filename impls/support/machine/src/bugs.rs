@@ -2,6 +2,9 @@
 //!
 //! A seeded bug is a deliberate mistake: a single guarded expression at the rule that it breaks. A
 //! state machine's configuration selects it by name.
+//!
+//! Here, a *host* is a way to run a protocol, and so to find a bug: a model, a simulation or real
+//! processes. A *persist* is a write to disk.
 
 /// A seeded bug, as a catalogue entry.
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +18,8 @@ pub struct Bug {
     /// The published name of the property that the bug breaks.
     pub property: &'static str,
     /// The hosts that can find the bug: `atomic` and `staged` (models in which persists are instant
-    /// or take time), `run`; or `simulate` if it takes seeds. If there are none, `about` says why.
+    /// or take time), and `run`. A bug that only random simulations find has `simulate`. If there
+    /// are none, `about` says why.
     pub hosts: &'static [&'static str],
     /// The arguments with which `check` finds the bug, and reports the correct version as valid.
     pub check_args: &'static [&'static str],
@@ -25,8 +29,11 @@ pub struct Bug {
 }
 
 impl Bug {
-    /// Creates a seeded bug that `check` finds without arguments. To set fields other than the
-    /// source, write `Bug { hosts: …, ..Bug::new(…) }`.
+    /// Creates a seeded bug that `check` finds without arguments. `with_source` sets the source. To
+    /// set other fields, write `Bug { hosts: …, ..Bug::new(…) }`.
+    ///
+    /// This is for users' protocols. The catalogues of built-in protocols are stricter:
+    /// `check_catalogue` demands arguments for each host.
     pub const fn new(name: &'static str, about: &'static str, property: &'static str) -> Bug {
         Bug {
             name,
@@ -55,7 +62,7 @@ pub const STAGED_AND_RUN: &[&str] = &["staged", "run"];
 pub const RUN: &[&str] = &["run"];
 /// Hosts: the seeds of `simulate`, which a plain `check` runs too.
 pub const SEEDS: &[&str] = &["simulate"];
-/// Hosts: all.
+/// Hosts: both models, and real processes.
 pub const EVERYWHERE: &[&str] = &["atomic", "staged", "run"];
 
 /// Arguments for runs that kill all nodes while their disks are slow.
@@ -79,10 +86,11 @@ pub const LEADER_PAUSED_LOGS_COMPACTED: &str = "\
 /// Declares the catalogues of a protocol, and the enum `Wrong`, with a variant for each rule that a
 /// seeded bug breaks.
 ///
-/// A row has the variant of its rule, its name, and fields of [`Bug`]. Write arguments as on the
-/// command line. A mistake that is only described has no variant. A missing field is empty, or is
-/// copied from the catalogue that is named after `of`. Without `hosts`, all hosts that have
-/// arguments can find the bug.
+/// A row has the variant of its rule, its name, and fields of [`Bug`], as in `VoteTwice =
+/// "vote-twice" { about: "…", check_args: "--nodes 3", }`. Write arguments as on the command line.
+/// A mistake that is only described has no variant. A missing field is empty. With
+/// `"vote-twice" of OTHER { … }`, it is copied from the row with that name in the catalogue
+/// `OTHER`. Without `hosts`, all hosts that have arguments can find the bug.
 #[macro_export]
 macro_rules! wrong_versions {
     ($(

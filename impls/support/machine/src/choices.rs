@@ -1,9 +1,12 @@
 //! Free choices of a state machine, such as a vote to commit or abort.
 //!
 //! A choice is an input like any other, but the state machine asks for it in the middle of a step.
-//! So the host stores its answers in a thread-local variable before it calls the state machine,
-//! with [`Choices::during`], and [`choose`] takes them from there. That also works for a state
-//! machine inside another one.
+//! So the *host* (whatever runs the state machine) stores its answers in a thread-local variable
+//! before it calls the state machine, with [`Choices::during`], and [`choose`] takes them from
+//! there. That also works for a state machine inside another one.
+//!
+//! A search does not know the choices in advance. If a call meets a choice without an answer, the
+//! search undoes the call, and repeats it with an answer for each case.
 //!
 //! | host | answers |
 //! |---|---|

@@ -28,7 +28,9 @@ pub const KEPT_PER_SNAPSHOT: u64 = 4;
 /// The tag at the beginning of a recipe's only part.
 const RECIPE: &[u8] = b"\0tribunal: apply the log\0";
 
-/// Returns whether a snapshot of the store takes more than one message.
+/// Returns whether a snapshot of the store takes more than one message. A *weight* is an
+/// approximate size in bytes. Models pass lowered `limits`, so that even a tiny store counts as
+/// large.
 pub fn is_large(store: &Store, limits: Limits) -> bool {
     store.part_count() as u64 * PART_WEIGHT > limits.weight(MESSAGE_WEIGHT_MAX)
 }
@@ -38,7 +40,10 @@ pub fn weight_in_entries<H>(snapshot: &Snapshot<H>) -> u64 {
     snapshot.parts.len() as u64 * PART_WEIGHT / ENTRY_WEIGHT
 }
 
-/// Takes snapshots of a store that keeps changing, a few keys at a time.
+/// Takes snapshots of a store that keeps changing, a few keys at a time. `H` is the snapshot's
+/// *head*: the protocol's data that identifies it, such as its last position in the log.
+///
+/// `self.0.0` is the snapshot that is being taken, if there is one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Compactor<H: Eq>(HashedIfSet<Option<Box<Draft<H>>>>);
 
@@ -113,8 +118,10 @@ impl<H: Eq> Compactor<H> {
 }
 
 /// Returns a recipe: the placeholder that a record contains instead of a snapshot of the store
-/// after `head`. The log must have all entries since the previous snapshot. The limits of sessions
-/// are those of the store.
+/// after `head`. The log must have all entries since the previous snapshot.
+///
+/// The other arguments are those of the store: the number of client sessions that exist from the
+/// start, and the maximum number of sessions.
 pub fn recipe<H>(head: H, sessions_founding: u64, sessions_max: usize) -> Snapshot<H> {
     let limits = [sessions_founding, sessions_max as u64].map(u64::to_le_bytes);
     let parts = vec![Part::Other([RECIPE, limits.as_flattened()].concat())];
@@ -147,6 +154,7 @@ pub fn resolve<'a, H: Clone + Default + PartialEq>(
     for (position, call) in calls {
         store.call(call, position, sessions_max);
     }
+    // `false` keeps the last responses of the sessions, which only a seeded bug omits.
     Snapshot::of(recorded.head.clone(), &store, false)
 }
 

@@ -111,6 +111,8 @@ impl FolderIds {
             }
             self.peers.insert(peer, greeting.own);
         }
+        // The greeting also shows what the peer knows of this folder, so the peer accepts this node
+        // too.
         self.is_new = false;
         Ok(())
     }

@@ -1,9 +1,11 @@
 //! Seeded bugs that were added after the public types of their protocol were released.
 //!
-//! The released `Wrong` and `Config` of each built-in protocol are exhaustive, so a new variant or
-//! field would break users' programs. A later bug is therefore a mark in the upper half of a count
-//! that the configuration already has, `compact_keep`. No log has 2⁶³ entries, so a marked count is
-//! never a real one.
+//! Each built-in protocol has a *catalogue* that describes its seeded bugs, and an enum `Wrong`
+//! with a variant for each *rule* that one of them breaks.
+//!
+//! The released `Wrong` and `Config` are exhaustive, so a new variant or field would break users'
+//! programs. A later bug is therefore a mark in the upper half of a count that the configuration
+//! already has, `compact_keep`. No log has 2⁶³ entries, so a marked count is never a real one.
 //!
 //! | bits of a marked count | content |
 //! |---|---|

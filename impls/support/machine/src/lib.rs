@@ -11,7 +11,8 @@
 //!
 //! A new protocol is shorter with `Protocol` of `tribunal-own`. Use this crate to drive a state
 //! machine yourself: [`Machine::recover`] starts it, [`Machine::step`] takes an [`Input`], and you
-//! carry out each [`Output`]. [`machine`] lists what a host must guarantee.
+//! carry out each [`Output`]. Each message has a *gate*, which says whether it must wait until
+//! earlier writes are on disk. [`machine`] lists what a host must guarantee.
 //!
 //! ```
 //! use tribunal_machine::examples::lock::{Config, GRANTOR, Lock, Message};

@@ -1,11 +1,12 @@
 //! The thresholds of size and number in Raft, Paxos and Zab, which a model can lower.
 //!
-//! No search and no seed has thousands of keys or of waiting requests. So each such threshold goes
-//! through [`Limits`]. With the lowest limits, a queue is full with one request, every message is
-//! long, and a store with two parts is compacted gradually.
+//! No search or simulation has thousands of keys or of waiting requests. So each such threshold
+//! goes through [`Limits`]. With the lowest limits, a queue is full with one request, every message
+//! is long, and a store with two parts is compacted gradually.
 //!
-//! The released configurations cannot get a new field, so they encode their limits in the same way
-//! as their [later bugs](crate::later_bugs).
+//! The released configurations cannot get a new field. So they encode their limits in the unused
+//! upper bits of an existing number, `compact_keep`, as they do their [later
+//! bugs](crate::later_bugs).
 
 use crate::later_bugs::{limit_in, with_limit};
 use crate::weight::PART_WEIGHT;
@@ -26,7 +27,8 @@ impl Limits {
         Limits::lowered_to(limit_in(count))
     }
 
-    /// Returns `count` with these limits encoded in it.
+    /// Returns `count`, a configuration's `compact_keep`, with these limits encoded in its upper
+    /// bits.
     pub fn mark(self, count: u64) -> u64 {
         self.0.map_or(count, |items| with_limit(count, items))
     }
@@ -41,7 +43,8 @@ impl Limits {
         self.0.map_or(usual, |items| usual.min(items.into()))
     }
 
-    /// The maximum weight of something that may weigh `usual` in a server.
+    /// The maximum *weight* (approximate size in bytes) of something that may weigh `usual` in a
+    /// server. With lowered limits, each item counts as one key with its value, `PART_WEIGHT`.
     pub fn weight(self, usual: u64) -> u64 {
         let lowered = |items| usual.min(u64::from(items) * PART_WEIGHT);
         self.0.map_or(usual, lowered)

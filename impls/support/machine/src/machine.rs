@@ -18,7 +18,9 @@
 //! - After a crash, [`Machine::recover`] restores the state machine from the fold of the surviving
 //!   records, and from nothing else.
 //!
-//! This is the whole crash model. A protocol that needs more defines it in its fault contract.
+//! This is the whole crash model. A protocol that needs more defines it in its fault contract. A
+//! node that loses its data folder is outside this model: it has forgotten its votes, so its peers
+//! refuse it (`folders.rs`).
 //!
 //! # The model is never kinder than the server
 //!
@@ -205,7 +207,8 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// The way in which safety depends on clocks.
     const CLOCK: ClockUse;
 
-    /// True if some durable data is stored outside the journal, where it may be damaged.
+    /// True if the node has *bulk*: durable data that is stored outside the journal, where it may
+    /// be damaged.
     const HAS_BULK: bool = false;
 
     /// True if the state machine may call [`crate::choices::choose`].
@@ -260,10 +263,10 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Drops the `count` oldest entries of the state machine's list of outstanding persists, and
     /// changes nothing else.
     ///
-    /// If handling [`Input::Persisted`] does nothing more than this, which the host checks, a
-    /// persist may complete in the step that requested it. A search uses that shortcut only for a
-    /// system that vouches for its reductions. A state machine without such a list keeps the
-    /// default.
+    /// A search can save steps if handling [`Input::Persisted`] only drops these entries, which the
+    /// host checks. A persist may then complete in the step that requested it. A search uses that
+    /// shortcut only for a system that declares that none of its properties can notice it
+    /// (`VOUCHES_FOR_REDUCTIONS`). A state machine without such a list keeps the default.
     fn forget_outstanding(&mut self, count: usize) {
         let _ = count;
     }
@@ -281,7 +284,8 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     }
 
     /// Returns whether a message of a node to itself stands for a client's copy of a request. A
-    /// model delivers such a message only as a duplicate.
+    /// model's network duplicates only messages between nodes, so a node sends itself the request
+    /// to let it arrive twice. A model delivers such a message only as a duplicate.
     #[doc(hidden)] // for stateright's actors
     fn is_repeated_request(message: &Self::Message) -> bool {
         let _ = message;
@@ -308,7 +312,8 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         FolderGuard::default()
     }
 
-    /// The latest roster in the node's log, if the protocol has added a node.
+    /// The latest *roster* in the node's log, if the protocol has added a node. A roster has the
+    /// first members of the cluster, and the addresses of the nodes that were added.
     #[doc(hidden)] // for the built-in protocols
     fn roster(&self) -> Option<&Roster> {
         None

@@ -165,8 +165,8 @@ impl Store {
 
     /// The store that consists of these parts.
     pub fn from_parts(sessions_founding: u64, parts: &[Part]) -> Self {
-        // A node is silent while it installs a snapshot. `collect` builds the map in one pass over
-        // sorted parts, without a search for each key.
+        // A node sends no messages while it installs a snapshot, so this must be fast. `collect`
+        // builds the map in one pass over sorted parts, without a search for each key.
         let values = parts.iter().filter_map(|part| match part {
             Part::Value(key, value) => Some((*key, *value)),
             Part::Session(..) | Part::Other(_) => None,

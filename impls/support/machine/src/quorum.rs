@@ -202,8 +202,9 @@ impl Quorums {
             Rule::Weights { weights, one, two } => {
                 let counted = self.members.iter().filter_map(|node| weights.get(node));
                 let total: u128 = counted.copied().map(u128::from).sum();
-                // This check is stricter than necessary, because no set of members may have some of
-                // the totals.
+                // This check is stricter than necessary. It assumes that the members can be split
+                // into two groups with any weights that add up to the total, which the actual
+                // weights may not allow.
                 (u128::from(*one) + u128::from(*two) <= total).then(|| {
                     format!(
                         "{one} and {two} of a weight of {total} need not have a member in common"

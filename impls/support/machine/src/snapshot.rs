@@ -11,7 +11,8 @@ use crate::weight::count_within;
 pub struct Snapshot<H> {
     /// The protocol's data that identifies the snapshot, such as its last position in the log.
     pub head: H,
-    /// The content of the object.
+    /// The content of the object, in small parts. Each is a key with its value, or a client's
+    /// *session*, which holds the response to the client's last command.
     pub parts: Vec<Part>,
 }
 
@@ -63,8 +64,8 @@ impl<H: Clone> Snapshot<H> {
         }
     }
 
-    /// Like [`Snapshot::chunk`], but the parts weigh at most `weight_max` together, unless there is
-    /// only one.
+    /// Like [`Snapshot::chunk`], but the parts have a *weight* (an approximate size in bytes) of at
+    /// most `weight_max` together, unless there is only one.
     #[doc(hidden)] // for the built-in protocols
     pub fn chunk_within(&self, offset: u64, most: usize, weight_max: u64) -> Chunk<H> {
         let rest = self.parts.get(offset as usize..).unwrap_or_default();

@@ -1,7 +1,10 @@
-//! The events of a node, in a form that another process understands.
+//! The events of a node, in a form that another process understands. With them, a server process
+//! can repeat the steps of a model, and the states of both can be compared.
 //!
 //! Processes share no memory. So messages, timers and states are identified by their fingerprints,
 //! and requests of clients are bytes.
+//!
+//! A *persist* is a request to write records to disk.
 
 use serde::{Deserialize, Serialize};
 
@@ -57,9 +60,10 @@ pub enum Event {
     Halt,
 }
 
-/// The upper bits of a timer's fingerprint that mark it as a choice. [`Event`] cannot get a further
-/// variant, so a choice is written as the expiry of such a timer. The lowest byte is the number of
-/// the case.
+/// The upper bits of a timer's fingerprint that mark it as a *choice*: a node's free pick among a
+/// few cases, such as a vote. [`Event`] is public and exhaustive, so a further variant would break
+/// users' programs. A choice is therefore written as the expiry of such a timer. The lowest byte is
+/// the number of the case.
 const CHOICE_MARK: u64 = 0xc401_ce00_c401_ce00;
 
 impl Event {

@@ -1,12 +1,13 @@
 //! The sizes of commands and of the parts of snapshots, by which messages and logs are bounded.
 //!
-//! A state machine does not know how its host encodes a value. A weight is therefore an estimate in
-//! bytes, which is close for small values and exact for the content of large ones.
+//! A state machine does not know how a value is encoded for the network or the disk. A *weight* is
+//! therefore an estimate in bytes, which is close for small values and exact for the content of
+//! large ones.
 //!
-//! No message, queue or step may grow with the store. So a protocol weighs what it sends, and builds
-//! a large snapshot in steps (`compaction.rs`). Models lower these limits (`limits.rs`), and
-//! `impls/support/systems/tests/scripts/sizes.rs` tests their real values. `docs/reference/systems.md`
-//! lists the limits and the exceptions.
+//! No message, queue or step may grow with the store. So a protocol weighs what it sends, and
+//! builds a large snapshot in steps (`compaction.rs`). Searches and simulations lower these limits
+//! (`limits.rs`), and `impls/support/systems/tests/scripts/sizes.rs` tests their real values.
+//! `docs/reference/systems.md` lists the limits and the exceptions.
 
 use crate::object::{Call, Part};
 
@@ -15,8 +16,8 @@ use crate::object::{Call, Part};
 /// has the same purpose.
 pub const MESSAGE_WEIGHT_MAX: u64 = 128 << 10;
 
-/// The weight of a log entry without any content of its own: a position, a ticket, a key and a
-/// value.
+/// The weight of a log entry without any content of its own: a position, the client's session and
+/// serial number, a key and a value.
 pub const ENTRY_WEIGHT: u64 = 32;
 
 /// The weight of a part of a snapshot: a key and its value.

@@ -15,14 +15,15 @@ use crate::machine::*;
 pub const COORDINATOR: NodeId = NodeId(1);
 type Out = Outputs<TwoPhase>;
 
-/// The seeded bugs.
+/// The seeded bugs. The only one, `hasty`, breaks *Agreement*: nodes end with different decisions.
 pub const BUGS: &[Bug] = &[hasty(
     "a decision is told before it is durable",
     "Agreement",
 )];
 
-/// The name of the node, the participants, and the gate of a decision. The gate must be durable,
-/// because a coordinator that forgot its decision would abort.
+/// The name of the node, the participants, and the *gate* of a decision, which says whether it
+/// leaves the node at once or only when it is on disk. The gate must be durable, because a
+/// coordinator that forgot its decision would abort.
 #[derive(Clone, Debug)]
 #[expect(missing_docs, reason = "said above")]
 pub struct Config {
@@ -94,6 +95,8 @@ impl TwoPhase {
 
     fn on_message(&mut self, from: NodeId, message: Message, config: &Config, out: &mut Out) {
         match (message, self.phase) {
+            // A participant that has decided, for example by aborting at its timeout, replies with
+            // its decision.
             (Message::Prepare, Phase::Decided(_)) => self.announce(from, out),
             (_, Phase::Decided(_)) => {}
             (Message::Prepare, _) => {
@@ -147,6 +150,8 @@ impl Machine for TwoPhase {
         match (durable, context.config.id) {
             // A coordinator that restarts without a decision aborts.
             (Phase::Prepared, COORDINATOR) => node.decide(false, context.config, out),
+            // A participant aborts if no request to prepare arrives. `Span::Election` only gives
+            // the timer's length.
             (Phase::Idle, id) if id != COORDINATOR => out.set_timer(VoteTimeout, Span::Election),
             _ => {}
         }
@@ -183,6 +188,7 @@ impl Machine for TwoPhase {
     }
 
     fn view(&self, _: &Config) -> View {
+        // A view's `committed` counts final decisions, and an abort is one too.
         let committed = u64::from(matches!(self.phase, Phase::Decided(_)));
         View {
             committed,

@@ -2,7 +2,8 @@
 //!
 //! Node 1 grants the lock, and the other nodes request it. Each node measures the length of a lease
 //! with its own clock: the holder from its request, the grantor from its answer. The grantor also
-//! adds the maximum drift. So there are never two holders, whatever the clocks show.
+//! waits for the time that the holder's clock may have lost. So there are never two holders,
+//! whatever the clocks show.
 
 use serde::{Deserialize, Serialize};
 
@@ -14,11 +15,11 @@ use crate::machine::*;
 pub const GRANTOR: NodeId = NodeId(1);
 /// The time that one clock may gain on another.
 pub const DRIFT: u64 = 1;
-/// The length of a lease.
+/// The length of a lease, which the paper calls its *term*.
 pub const TERM: u64 = 1;
 type Out = Outputs<Lock>;
 
-/// The seeded bugs.
+/// The seeded bugs. The only one is named `hasty`, and sends a grant without waiting for the disk.
 pub const BUGS: &[Bug] = &[hasty(
     "a lease is granted before it is durable",
     "Mutual Exclusion",
@@ -100,7 +101,8 @@ impl Machine for Lock {
         let clock = context.clock.0;
         match (self, input) {
             (Lock::Grantor(lease), Input::Message { from, message }) => {
-                // Since the request, the holder's clock may have lost up to twice the drift.
+                // The holder's clock may have been `DRIFT` ahead at the request, and be `DRIFT`
+                // behind now. So it may have lost up to twice the drift.
                 let is_free = lease.is_none_or(|LeaseExpiry(until)| clock >= until + 2 * DRIFT);
                 if is_free && let Message::Ask(asked) = message {
                     *lease = Some(LeaseExpiry(clock + TERM));

@@ -5,9 +5,10 @@
 //! | [`coordinator`] | two-phase commit of one transaction | sessions that can break | untimed |
 //! | [`lock`] | a lock that is leased by clock | unordered | bounded drift |
 //!
-//! Each has a gate in its configuration. With [`Gate::Durable`](crate::Gate::Durable) it is
-//! correct. With [`Gate::Now`](crate::Gate::Now) it is wrong, but only a host in which persists
-//! take time can find the mistake.
+//! Each has a *gate* in its configuration, which says whether an important message waits until
+//! earlier writes are on disk. With [`Gate::Durable`](crate::Gate::Durable) it waits, and the
+//! example is correct. With [`Gate::Now`](crate::Gate::Now) the example is wrong, but the mistake
+//! shows only where writes to disk take time.
 
 pub mod coordinator;
 pub mod lock;
