@@ -39,7 +39,8 @@ pub struct Host<'a, P: Protocol> {
     pub(crate) setup: &'a Setup,
     pub(crate) clock: Clock,
     pub(crate) outputs: &'a mut Outputs<Node<P>>,
-    /// True if the default of [`Protocol::on_saved`] has run. Nothing else sets it.
+    /// True if the default of [`Protocol::on_saved`] has run. Nothing else sets it. A search learns
+    /// from it that the protocol does not react to the end of a save, and then needs fewer steps.
     pub(crate) has_ignored_save: bool,
 }
 

@@ -1,9 +1,11 @@
 //! The thresholds of size and number in the built-in protocols, and the two settings that lower
 //! them.
 //!
-//! No search and no seed has a thousand waiting requests, or a message of 128 KiB. So each such
-//! threshold goes through a function here. With the lowest settings, two items are enough for a
-//! full queue or a second page.
+//! No search or simulation has a thousand waiting requests, or a message of 128 KiB. So each such
+//! threshold goes through a function here. With the lowest settings, two items are enough to fill a
+//! queue, or to split a transfer into two messages (*pages*).
+//!
+//! A setting is declared as `default in lowest..=highest`.
 
 use serde::Serialize;
 use tribunal_machine::limits::Limits;
@@ -54,20 +56,20 @@ pub fn batch_length(usual: usize, setup: &Setup) -> usize {
     usual.min(1 << exponent(&BATCH_LIMIT, setup))
 }
 
-/// The size in bytes of a batch that has `usual` bytes in a server. Its items count as small
-/// entries of a log.
+/// The size in bytes of a batch that has `usual` bytes in a server. The setting counts items, so it
+/// is converted with `ENTRY_WEIGHT`, the size of a small entry of a log.
 pub(crate) fn batch_bytes(usual: u64, setup: &Setup) -> u64 {
     usual.min(batch_length(usize::MAX, setup) as u64 * ENTRY_WEIGHT)
 }
 
-/// Returns the limits of an embedded Raft. Raft has one number for its queues and its batches, and
-/// a queue that is shorter than those before it would make them overflow. So Raft takes the greater
-/// of the two settings.
+/// Returns the limits of an embedded Raft. Raft has one number for its queues and its batches.
+/// Requests reach Raft from the queues of the outer protocol, and those would overflow if Raft's
+/// queue were shorter. So Raft takes the greater of the two settings.
 pub(crate) fn log_limits(setup: &Setup) -> Limits {
     let batch = batch_length(usize::MAX, setup);
     let queue = queue_length(usize::MAX, setup);
 
-    // A number that does not fit a byte is no lowered limit.
+    // `Limits` stores a lowered limit in one byte. For a greater number, keep the usual limits.
     match u8::try_from(batch.max(queue)) {
         Ok(items) => Limits::lowered_to(items),
         Err(_) => Limits::default(),

@@ -40,7 +40,8 @@ fn host<'a, P: Protocol>(
 }
 
 impl<P: Protocol> Node<P> {
-    /// Returns whether the protocol has no [`Protocol::on_saved`] of its own.
+    /// Returns whether the protocol has no [`Protocol::on_saved`] of its own. It then does not
+    /// react to the end of a save, and a search needs fewer steps.
     pub(crate) fn ignores_saves(&self, context: Context<'_, Self>) -> bool {
         let mut outputs = Outputs::limited_to(0);
         let mut host = host(context, &mut outputs);
@@ -120,6 +121,7 @@ impl<P: Protocol> Machine for Node<P> {
 
     fn view(&self, _: &Setup) -> View {
         let copy = self.0.copy();
+        // A replica reports its position in the log, and a digest of its object at that position.
         let (place, digest) = copy.unwrap_or_default();
         View {
             leads: self.0.leads(),

@@ -1,4 +1,8 @@
-//! A protocol as a model for `check` and `simulate`.
+//! A protocol as a model for `check` and `simulate`, and the properties that its author can state.
+//!
+//! A *change* is a client's call that changes the protocol's object; `Object::change` numbers them.
+//! A *seed* is one random simulation. `core` lists the nodes that are up and connected to each
+//! other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -49,6 +53,7 @@ impl<P: Protocol> Model<P> {
     /// The values that seeds choose from for the protocol's settings, and then for the usual
     /// settings.
     const ALL_SEED_SETTINGS: &'static [DrawnSetting] = &const {
+        // Four places are for the protocol's settings, and four for `USUAL_SEED_SETTINGS`.
         let mut all: [DrawnSetting; 8] = padded(P::SEED_SETTINGS, ("", &[]));
         let (_, rest) = all.split_at_mut(4);
         assert!(P::SEED_SETTINGS.len() <= 4, "too many SEED_SETTINGS");
@@ -61,8 +66,11 @@ type DrawnSetting = (&'static str, &'static [u8]);
 
 /// The values that seeds choose from for the settings that many protocols share. Compacted logs
 /// reveal more mistakes, and a short run reaches only the first changes. Without heartbeats, paths
-/// are shorter. A log on one node is a shortcut for searches: nodes that restart do not catch up
-/// with it by themselves.
+/// are shorter.
+///
+/// `LOG` has no values, so seeds leave it at its default. The setting can keep an embedded log on a
+/// single node. That is only a shortcut for searches: nodes that restart do not catch up with such
+/// a log by themselves.
 const USUAL_SEED_SETTINGS: [DrawnSetting; 4] = [
     (FIRST_CHANGE.name, &[0, 0, 0, 3, 6, 9, 12]),
     (COMPACT.name, &[1, 2, 3, COMPACT.default]),
@@ -149,8 +157,9 @@ pub type StepCheck<P> = fn(&Model<P>, Option<&P>, &P) -> Judgement;
 /// vec![Property::new("The Tail Catches Up", about, catches_up)]
 /// ```
 ///
-/// `grant` bounds the path. To refute the property, a check tries every path within these bounds, so
-/// allow only the timeouts that a correct protocol needs. `repairs` first restarts stopped nodes.
+/// `grant` bounds the path. To refute the property, a check tries every path within these bounds,
+/// so allow only the timeouts that a correct protocol needs. `repairs` first restarts stopped
+/// nodes. `exists: true` demands that such a path exists.
 ///
 /// All messages in flight are lost before the path begins, so the protocol must be able to resend
 /// them. A counterexample ends at the first state from which the target is unreachable. In
@@ -332,6 +341,7 @@ impl<P: Protocol> Model<P> {
     /// The call of the operation at this position, for properties about the clients' history.
     pub fn call(&self, operation: usize) -> Option<CallOf<P>> {
         if !self.adopted.is_empty() {
+            // `said` decodes a call from the format of histories.
             return P::Object::said(self.adopted.get(operation)?).ok();
         }
         // The plan has the changes first, and then the reads.
@@ -393,6 +403,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
     const GENERATED_STATES: Option<u64> = P::GENERATED_STATES;
     const UNSEARCHED: Option<&'static str> = P::UNSEARCHED;
     const CLIENTS: Clients = P::Object::CLIENTS;
+    /// The name that reports give to the bound of `is_beyond`. stateright calls it the boundary.
     const OWN_BOUND: &'static str = "boundary";
 
     fn default_bounds() -> Bounds {
@@ -412,6 +423,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
             })
         };
         let wide = P::profiles().into_iter().fold(Self::default_bounds(), most);
+        // For this limit, 0 means unlimited.
         wide.with(Limit::InFlight, 0)
     }
 
@@ -451,7 +463,9 @@ impl<P: Protocol> ModelSystem for Model<P> {
             bug,
             settings: P::SETTINGS.iter().map(chosen).collect(),
             is_process: false,
+            // Clients talk to this protocol, not to a subprotocol within it.
             outermost: P::NAME,
+            // Only the replay of an old trace switches on bugs that have since been fixed.
             earlier_bugs: Vec::new(),
         };
         Model {
@@ -540,6 +554,9 @@ impl<P: Protocol> ModelSystem for Model<P> {
         false
     }
 
+    /// Returns whether a simulation may send a call again once its earlier attempts are known never
+    /// to take effect. A retry, in contrast, may overlap with them.
+    ///
     /// False with shared clients: a client that has moved on to its next operation would have two
     /// at once.
     fn may_renew(&self, _: &CallOf<P>) -> bool {
@@ -615,6 +632,7 @@ impl<P: Protocol> ModelSystem for Model<P> {
         remedies::for_property(property, Assumptions::of::<Node<P>>().links)
     }
 
+    /// Returns the properties that a search checks only on request.
     fn weaknesses(&self) -> Vec<system::Property<Self>> {
         let is_answered = system::Property {
             name: IS_ANSWERED,
@@ -628,6 +646,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
                 exists: true,
             }),
         };
+        // Allow 2 timeouts, unless the protocol gives a number. The default of 0 above is never
+        // used: `is_answered` is offered only if `ANSWERS_AFTER` is set.
         let grant = |bounds: Bounds| bounds.with(Limit::Timers, P::ANSWERS_AFTER.unwrap_or(2));
         let mut settles = system::Property::left_behind(|_, _| true, grant);
         if let Check::Recoverable(recovery) = &mut settles.check {
@@ -701,7 +721,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
     }
 
     fn must_answer(&self, cluster: &Cluster<P>, core: &[NodeId]) -> bool {
-        // The last copy of damaged data may be on a node that is gone.
+        // The last copy of damaged data may be on a node that is gone. `believed` is a node's state
+        // in memory, even if it still waits for its disk.
         let repairs = |node: &NodeId| cluster.believed(*node).repairs(self.setup_of(*node));
         let may_lack_data = core.len() < cluster.size() && core.iter().any(repairs);
         P::must_answer(cluster, core) && self.can_work_with(core) && !may_lack_data
@@ -715,6 +736,8 @@ impl<P: Protocol> ModelSystem for Model<P> {
         P::must_keep_leader(cluster, core) && self.can_work_with(core)
     }
 
+    /// Returns which part of a node's state may grow with these calls, without counting as a leak.
+    /// `Recoverable` allows the state that survives a restart to grow, and `Anything` all of it.
     fn growth(&self, calls: &[CallOf<P>]) -> Growth {
         let declared = P::growth(&self.setups[0]);
         // Without a specification, it is unknown whether the object grows.

@@ -88,9 +88,10 @@ pub trait Object: 'static {
     /// Returns a call that changes something: the first for 0, the second for 1, and so on. Calls
     /// with different effects expose more mistakes.
     ///
-    /// A check uses only the first few calls, and the first one of another kind. So begin with calls
-    /// that conflict. To start at a later one, pass `--set first-change=3`, or use
-    /// [`beginning_with`](crate::beginning_with) in a predefined search.
+    /// A check uses only the first few calls, and the first call whose name differs from those of
+    /// the first two. So begin with calls that conflict. To start at a later one, pass
+    /// `--set first-change=3`, or use [`beginning_with`](crate::beginning_with) in a predefined
+    /// search.
     fn change(number: u64) -> Self::Call;
 
     /// Returns a call that only reads the state, if there is one.
@@ -129,7 +130,8 @@ pub trait Object: 'static {
     /// True if there is a separate object for each key, as with [`Keyed`](crate::objects::Keyed).
     const HAS_KEYS: bool = false;
 
-    /// Converts a call to the format of histories and clients. Override [`Object::said`], too.
+    /// Encodes a call in the format of histories and clients. If you override this, also override
+    /// [`Object::said`], which decodes it.
     fn say(call: &Self::Call) -> EncodedCall {
         let (f, value) = codec::encode_call(call);
         EncodedCall {
@@ -151,7 +153,7 @@ pub trait Object: 'static {
     /// True if clients use transactions, as with [`Transactions`](crate::objects::Transactions).
     const HAS_TRANSACTIONS: bool = false;
 
-    /// Returns the fields of a response to a client.
+    /// Encodes a response as the fields of a reply to a client.
     fn tell(returned: &Self::Return) -> Body {
         Body::from_iter([("value".to_owned(), codec::to_json(returned))])
     }

@@ -59,6 +59,8 @@ impl<O: Object> Recorded for ObjectSpec<O> {
     /// Empty, because the names of the operations come from the type of calls.
     const FUNCTIONS: &'static [&'static str] = &[];
 
+    /// Accepts only null as the initial value, because an `Object` always begins in its default
+    /// state.
     fn holding(initial: &Value) -> Result<Self, String> {
         match initial {
             Value::Null => Ok(Self::NEW),

@@ -93,6 +93,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// the disk even without this handler.
     fn on_saved(&mut self, count: usize, host: &mut Host<'_, Self>) {
         let _ = count;
+        // Tell a search that this default is in use. The end of a save then needs no step of its
+        // own.
         host.has_ignored_save = true;
     }
 
@@ -162,6 +164,7 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
             Channel::Unordered => Limit::Duplicates,
             Channel::Fifo => Limit::Breaks,
         };
+        // Let the write go to a second key, while the read goes to the first.
         let keys = beginning_with::<Self>(OTHER_KEY, bounds(1, 1));
         let keys = Profile::new("keys", keys).finds("the data of two keys is mixed up");
         let all = [
@@ -298,8 +301,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// True if every hundredth seed has about 200 operations. If the state of the object is large,
-    /// checking such a history can take seconds.
+    /// True if every hundredth simulation (*seed*) has about 200 operations. If the state of the
+    /// object is large, checking such a history can take seconds.
     const HAS_LONG_SEEDS: bool = false;
 
     /// The values that seeds choose from for up to four settings, by name. Progress is expected
@@ -321,8 +324,9 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         false
     }
 
-    /// Returns the node's position and a digest of its state, if all nodes go through the same
-    /// states. Runs compare the digests of nodes at the same position.
+    /// Describes the node's copy of the replicated state: its position, and a digest of the state.
+    /// This is for protocols in which all nodes go through the same states. Runs compare the
+    /// digests of nodes at the same position.
     fn copy(&self) -> Option<(u64, u64)> {
         None
     }
@@ -363,7 +367,8 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
     /// The version of messages and saved data. Nodes and disks with another version are refused.
     const FORMAT: u32 = 1;
 
-    /// The fixes that traces of earlier releases lack. [`Setup::has_bug`] tells when to leave one out.
+    /// The fixes that earlier releases lack. To replay a trace of such a release, a node must
+    /// behave as it did then. [`Setup::has_bug`] tells the node when to leave a fix out.
     #[doc(hidden)] // for the built-in systems
     const FIXES: &'static [Fix] = &[];
 
@@ -407,7 +412,9 @@ pub trait Protocol: Clone + Eq + Hash + Debug + Send + Sync + Sized + 'static {
         None
     }
 
-    /// True if a run may need fresh instances. If false, their code is not compiled.
+    /// True if a run may need fresh *instances*: one new cluster after another in the same
+    /// processes, for a protocol that soon has nothing more to do. If false, their code is not
+    /// compiled.
     #[doc(hidden)] // for stateright's actors
     const MAY_HAVE_INSTANCES: bool = !Self::Object::IS_LASTING;
 

@@ -15,7 +15,8 @@ use crate::on_runs::{RunCheck, RunFindings, check_run, own_properties};
 use crate::protocol::Protocol;
 use crate::server::{leak_instance_server, leak_server};
 
-/// A protocol's entry in the list of systems that the command line offers.
+/// A protocol's entry in the list of systems that the command line offers. It bundles all that the
+/// commands need of the protocol, without its types.
 #[derive(Clone, Copy)]
 #[non_exhaustive]
 pub struct Registration {
@@ -25,7 +26,7 @@ pub struct Registration {
     pub model: fn() -> Box<dyn System>,
     /// The server for `run`.
     pub server: &'static BuiltIn,
-    /// The operations of clients.
+    /// The operations that clients ask for.
     pub asks: ClientCalls,
     /// The server for `run`, if a run needs a series of fresh instances of the protocol.
     #[doc(hidden)] // for the program
@@ -49,7 +50,7 @@ pub struct ClientCalls {
     /// Returns the call with this number, which changes something.
     pub change: fn(u64) -> EncodedCall,
     /// Returns the first change with every string in it replaced by this text; `None` if it has no
-    /// strings to replace.
+    /// strings to replace. A run builds calls with large values in this way.
     pub change_with: fn(&str) -> Option<EncodedCall>,
     /// Returns the call that only reads, if there is one.
     pub read: fn() -> Option<EncodedCall>,
@@ -59,7 +60,7 @@ pub struct ClientCalls {
     pub has_transactions: bool,
     /// The specification that checks the answers.
     pub specification: Spec,
-    /// The guarantee that clients get.
+    /// The kind of clients: none, or clients whose responses are checked or unchecked.
     #[doc(hidden)] // for the program
     pub clients: Clients,
     /// Returns the call that only starts an instance. Present if each key of a run is an instance
@@ -77,6 +78,7 @@ impl Registration {
             model: erased::<Model<P>>,
             server: leak_server::<P>(),
             asks: ClientCalls {
+                // `say` encodes a call in the format of histories, and `said` decodes it.
                 change: |number| P::Object::say(&P::Object::change(number)),
                 change_with: change_with::<P::Object>,
                 read: || P::Object::read().map(|call| P::Object::say(&call)),

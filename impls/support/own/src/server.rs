@@ -1,4 +1,7 @@
 //! A protocol as a server process, and its interface for runs.
+//!
+//! `Object::said` decodes a client's call, `Object::say` encodes one, and `Object::tell` encodes a
+//! response.
 
 use std::any::Any;
 
@@ -34,8 +37,9 @@ pub(crate) fn leak_server<P: Protocol>() -> &'static BuiltIn {
     Box::leak(Box::new(system))
 }
 
-/// Builds the server that runs fresh instances of a protocol, if a run needs them. This server
-/// declares no leaders, because no node leads all instances.
+/// Builds the server that runs fresh *instances* of a protocol, if a run needs them. A protocol
+/// such as an election soon has nothing more to do, so the same processes run one new cluster after
+/// another. This server declares no leaders, because no node leads all instances.
 pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
     if const { !P::MAY_HAVE_INSTANCES } {
         return None;
@@ -48,7 +52,8 @@ pub(crate) fn leak_instance_server<P: Protocol>() -> Option<&'static BuiltIn> {
     })
 }
 
-/// Adds the protocol's fixes, settings and workload to the description of a server.
+/// Adds the protocol's fixes, settings and workload to the description of a server. The fixes are
+/// the changes in behaviour since earlier releases, whose traces are replayed without them.
 fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
     let mut system = system.with_fixes(replicated::FIXES).with_fixes(P::FIXES);
     let settings = P::SETTINGS.iter().map(|setting| Setting {
@@ -57,6 +62,7 @@ fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
     });
     system.settings = settings.collect::<Vec<_>>().leak();
     system.workload = match P::Object::HAS_TRANSACTIONS {
+        // This workload runs transactions, and checks them for snapshot isolation.
         true => "snapshots",
         false => P::NAME,
     };
@@ -65,6 +71,7 @@ fn describe_server<P: Protocol>(system: BuiltIn) -> BuiltIn {
 
 impl<P: Protocol> Service for Node<P> {
     fn request(kind: &str, body: &Body) -> Result<CallOf<P>, Refusal> {
+        // Such a protocol also accepts a transaction in several requests, from `begin` to `commit`.
         if P::SPANS_REQUESTS
             && let Some(step) = spanning::parse_request(kind, body)?
         {
@@ -116,6 +123,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
     /// Any protocol may contain Raft, through [`Replicated`](crate::Replicated).
     const FIXES: &'static [Fix] = Raft::FIXES;
 
+    /// Switches on a bug that has since been fixed, to replay a trace of an earlier release.
     fn restore_bug(setup: &mut Setup, bug: LaterBug) {
         setup.earlier_bugs.push(bug);
     }
@@ -125,6 +133,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
         P::STORED_SETTINGS.iter().map(with_value).collect()
     }
 
+    /// Builds the setup from `role`, the options with which the node was started.
     fn config(role: &NodeConfig) -> Result<Setup, ConfigError> {
         let named = |name: &str| P::BUGS.iter().map(|bug| bug.name).find(|it| *it == name);
         let settings = P::SETTINGS.iter().map(|setting| {
@@ -146,6 +155,7 @@ impl<P: Protocol> ServerMachine for Node<P> {
             bug: wrong_version(role, P::BUGS, named)?,
             settings: settings.collect::<Result<_, _>>()?,
             is_process: true,
+            // Clients talk to this protocol, not to a subprotocol within it.
             outermost: P::NAME,
             earlier_bugs: Vec::new(),
         })

@@ -24,7 +24,8 @@ pub fn write_with(folder: &Path, name: &str, library: &[(&str, &str)]) -> io::Re
     write_crate(folder, name, library, PROTOCOL)
 }
 
-/// Writes a new crate like [`write_with`], with a consensus library instead of a protocol.
+/// Writes a new crate like [`write_with`], whose example wraps a consensus library instead of being
+/// a protocol. The argument `library` still tells cargo where to find the crate `tribunal`.
 pub fn write_library(
     folder: &Path,
     name: &str,

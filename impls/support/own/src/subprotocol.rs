@@ -1,4 +1,7 @@
 //! Embeds one protocol in another.
+//!
+//! `Protocol` is the trait that users implement. `Machine` is the lower-level trait for state
+//! machines, which the built-in Raft implements. `Node<Q>` makes the protocol `Q` a `Machine`.
 
 use std::fmt;
 use std::ops::Deref;
@@ -64,7 +67,8 @@ impl<Q> Deref for Subprotocol<Q> {
 }
 
 impl<Q: Protocol> Subprotocol<Q> {
-    /// Starts the subprotocol with its node. It cannot use sessions ([`Channel::Fifo`]).
+    /// Starts the subprotocol with its node. It cannot use sessions ([`Channel::Fifo`]), because it
+    /// is not told when they begin or break.
     pub fn start<P: Embeds<Node<Q>>>(disk: &Q::Disk, host: &mut Host<'_, P>) -> Self {
         const { assert!(matches!(Q::CHANNEL, Channel::Unordered)) };
         Subprotocol(start_machine(host.setup, disk, host))
@@ -131,8 +135,8 @@ pub(crate) fn step_machine<P: Embeds<M>, M: Machine>(
 
 /// Passes an inner state machine's outputs to the outer host, and returns its responses.
 ///
-/// All inner outputs wait for the disk, whatever their gates. The inner records can therefore count
-/// as saved at once: nothing leaves the node before they really are.
+/// All inner outputs wait for the disk, even those that ask to leave at once. The inner records can
+/// therefore count as saved at once: nothing leaves the node before they really are.
 fn forward_outputs<P: Embeds<M>, M: Machine>(
     machine: &mut M,
     config: &M::Config,

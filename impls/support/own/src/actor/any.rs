@@ -107,13 +107,15 @@ impl<A: Actor + Send + Sync + 'static> ActorModels<A> {
 }
 
 impl<A: Actor> ActorModels<A> {
-    /// Returns the model for this many nodes. Hosts refuse the sizes that have none.
+    /// Returns the model for this many nodes. `check`, `simulate` and `run` refuse the sizes that
+    /// have none.
     fn of_size(&self, nodes: usize) -> &dyn DynActorModel<A> {
         &*self.by_size[&(nodes as u8)]
     }
 
-    /// Returns the model with the most nodes, whose assumptions are used for all sizes. It also has
-    /// the most crashes.
+    /// Returns the model with the most nodes, whose assumptions are used for all sizes. If
+    /// `max_crashes` grows with the size, as for a minority, this model also allows the most
+    /// crashes.
     fn largest(&self) -> Option<&dyn DynActorModel<A>> {
         self.by_size.values().next_back().map(Box::as_ref)
     }
@@ -200,13 +202,15 @@ type MessageOf<S> = <<S as ModelledActors>::Actor as Actor>::Msg;
 impl<S: ModelledActors> Protocol for ModelledNode<S> {
     const NAME: &'static str = S::NAME;
     const ABOUT: &'static str = "actors that were written for stateright";
+    /// A protocol's messages need an order, which an actor's lack. `ByHash` orders them by hash.
     type Message = ByHash<MessageOf<S>>;
     type Timer = ActorTimer;
     type Disk = ActorDisk<S::Actor>;
     type Object = ();
 
     fn start(disk: &Self::Disk, host: &mut Host<'_, Self>) -> Self {
-        // Each node sends its own messages of the model's `init_network`.
+        // Each node sends its own messages of the model's `init_network`, at every start and
+        // restart.
         let own = actor_id(host.id());
         let first = model_of::<S>(host.setup()).first_network().iter_all();
         let mut first = Vec::from_iter(first.filter(|it| it.src == own));
@@ -283,6 +287,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
         first_word(&format!("{message:?}"))
     }
 
+    /// Lets a node's state grow without limit, so that no leak is reported.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }
@@ -300,6 +305,7 @@ impl<S: ModelledActors> Protocol for ModelledNode<S> {
         })
     }
 
+    /// Returns whether the cluster is outside the model's `within_boundary`, where a search stops.
     fn is_beyond(cluster: &Cluster<Self>) -> bool {
         let model = S::models().of_size(cluster.size());
         !model.is_within_boundary(&|| Self::owners_state(cluster))
@@ -315,7 +321,8 @@ impl<S: ModelledActors> ActorProtocol<S::Actor> for ModelledNode<S> {
             msg: &message,
         };
         if model_of::<S>(setup).records(envelope) {
-            // A server panics. A model reports the flaw instead.
+            // Models with a history are not supported. A search or a simulation reports that as an
+            // error. A server process has no report, so it panics.
             let why = "its model records a history, which no node has; register the server of a register \
                        with `actor!`, or the whole model with `model!`";
             assert!(!setup.is_process, "{why}");
@@ -369,8 +376,8 @@ impl<S: ModelledActors> ModelledNode<S> {
     fn check<const PLACE: usize>(_: &Model<Self>, cluster: &Cluster<Self>) -> Judgement {
         let is_of_end = S::models().properties[PLACE].1 == Expectation::Eventually;
         let Some(state) = Self::owners_state(cluster) else {
-            // No state exists while an actor waits for its disk. That fails only a property of the
-            // end.
+            // stateright has no state in which an actor has saved something that is not yet on
+            // disk. Skip an invariant in such a state, but a property of the end does not hold yet.
             return match is_of_end {
                 true => Err("an actor still waits for its disk".to_owned()),
                 false => Ok(()),
@@ -404,8 +411,11 @@ impl<S: ModelledActors> ModelledNode<S> {
             actor_storages: Vec::new(),
         };
         for node in cluster.nodes() {
+            // `shown` is `None` while the node waits for its disk. `.0.0` unwraps `Node` and
+            // `ModelledNode`.
             let hosted = &cluster.shown(node)?.0.0;
             let (mut timers, mut choices) = (Timers::new(), RandomChoices::default());
+            // A wakening is what a timer stands for: a timeout, or one case of a random choice.
             for wakening in hosted.timers.values().cloned() {
                 match wakening {
                     Wakening::Timeout(timer) => _ = timers.set(timer),

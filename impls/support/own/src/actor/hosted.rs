@@ -30,7 +30,8 @@ pub(super) struct HostedActor<A: Actor> {
     pub(super) state: A::State,
     /// The meaning of each timer that is set.
     pub(super) timers: BTreeMap<ActorTimer, Wakening<A>>,
-    /// The messages that wait until the actor reacts to them, sorted.
+    /// The messages to which the actor has not reacted, sorted. stateright's reliable networks keep
+    /// such a message until the actor reacts to it, so it must not be lost here.
     pub(super) ignored: Vec<(Id, A::Msg)>,
 }
 

@@ -86,8 +86,9 @@
 //! }
 //! ```
 //!
-//! An actor that promises no progress may serve only once, so `run` starts one fresh instance of it after
-//! the other. With the promise, a run has a single cluster, which must serve again after each fault.
+//! An actor that promises no progress may serve only once, as single-decree Paxos does. So `run`
+//! starts one fresh instance of it after the other. With the promise, a run has a single cluster,
+//! which must serve again after each fault.
 
 mod any;
 mod hosted;

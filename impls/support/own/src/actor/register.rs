@@ -1,5 +1,8 @@
 //! Runs the stateright actor of a register as a protocol, with clients like those of stateright,
 //! for the macro `actor!`.
+//!
+//! Here, a *model* is a search or a simulation, as opposed to real processes. Its *planned
+//! operations* are the clients' operations, numbered from 0.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -28,7 +31,8 @@ settings! {
         "in a model, the clients that ask again and again; 0 for a new one for each request";
 }
 
-/// The distance between the request ids of a model's consecutive planned operations.
+/// The distance between the request ids of a model's consecutive planned operations. The ids in
+/// between are for further attempts at the same operation.
 const IDS_PER_OPERATION: u64 = 64;
 
 /// The maximum number of planned operations in a model. Its other requests have higher ids.
@@ -108,6 +112,8 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
     const NAME: &'static str = S::NAME;
     const ABOUT: &'static str = S::ABOUT;
     const SETTINGS: &'static [Setting] = &[CLIENTS];
+    /// A run may start one fresh cluster (an *instance*) after another in the same processes; see
+    /// `is_short_lived`.
     const MAY_HAVE_INSTANCES: bool = true;
     type Message = ActorMessage<MessageOf<S>>;
     type Timer = ActorTimer;
@@ -137,7 +143,9 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
             return host.refuse(request, "the actor ignores this request now");
         }
 
-        // In stateright, the network that repeats the servers' messages repeats those of clients too.
+        // In stateright, the network that repeats the servers' messages repeats those of clients
+        // too. So the node sends itself a copy, which a model delivers only as a duplicate. A real
+        // process would always receive the copy, so it sends none.
         let may_repeat = Assumptions::of::<Node<Self>>().links == Links::Lossy;
         if may_repeat && !host.setup().is_process {
             host.send_now(host.id(), ActorMessage::Repeat(request, ByHash(message)));
@@ -209,6 +217,7 @@ impl<S: ActorSystem> Protocol for ActorNode<S> {
     /// True if the actor promises no progress: it may then serve only once, as single-decree Paxos
     /// does.
     fn is_short_lived() -> bool {
+        // Ask about the easiest case: all three of three nodes are up and connected.
         !S::must_progress(3, 3)
     }
 

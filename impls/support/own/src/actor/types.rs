@@ -1,5 +1,5 @@
-//! Wrappers that give an actor's messages, timers and data the traits that a protocol's types need:
-//! an order and, for timers, a fixed size.
+//! Wrappers that give the messages, timers and data of a stateright actor the traits that a
+//! protocol's types need: an order and, for timers, a fixed size.
 
 use std::cmp::Ordering;
 use std::fmt::{self, Debug};
@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 use tribunal_machine::fingerprint::{Fingerprint, hash_of};
 use tribunal_machine::machine::RequestId;
 
-/// A value that has no order of its own, and is ordered by its hash.
+/// A value that has no order of its own, and is ordered by its hash. Two different values with the
+/// same 64-bit hash would be ordered as equal.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct ByHash<T>(pub(super) T);
@@ -54,7 +55,8 @@ pub enum ActorMessage<M> {
     Peer(ByHash<M>),
     /// A response for a client of the receiver.
     Answer(RequestId, Option<i64>),
-    /// A client's copy of a request, which a node of a model sends to itself.
+    /// A client's copy of a request. In a search or a simulation, only messages between nodes are
+    /// duplicated. So a node sends itself this message, to let the request arrive twice.
     Repeat(RequestId, ByHash<M>),
 }
 
@@ -82,7 +84,8 @@ impl<M: Debug> Debug for ActorMessage<M> {
 /// The number of bytes of a timer's text that counterexamples show.
 const LABEL_BYTES: usize = 32;
 
-/// The name of an actor's timer or choice. It is `Copy`, whatever the timer's own type.
+/// The name of an actor's timer, or of one case of its `choose_random`. It is `Copy`, whatever the
+/// timer's own type.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActorTimer {
     /// The beginning of the timer's `Debug` text, padded with zeros.

@@ -35,12 +35,13 @@ pub(crate) type Instance = u64;
 pub(crate) struct Instances<P> {
     highest: Instance,
     live: BTreeMap<Instance, Node<P>>,
-    /// The instance of each persist that is not durable yet, oldest first; `None` for a persist of
-    /// this wrapper.
+    /// The instance of each *persist* (write to disk) that is not durable yet, oldest first; `None`
+    /// for a persist of this wrapper.
     saving: VecDeque<Option<Instance>>,
     /// The instance of each request without an answer.
     waiting: BTreeMap<RequestId, Instance>,
-    /// The peers with which a session is up.
+    /// The peers with which a *session* is up. That is an ordered connection, which only protocols
+    /// with `Channel::Fifo` have.
     sessions: BTreeSet<NodeId>,
 }
 
@@ -271,7 +272,9 @@ impl<P: Protocol> Instances<P> {
         let node = Node::recover(host.context, disk, &mut outputs);
         self.live.insert(instance, node);
 
-        // The instance knows of no session yet, so its first messages are lost.
+        // With sessions, a message is lost if it is sent before the node has been told that the
+        // session is up. The instance knows of no session yet, so drop its first messages. Other
+        // links carry messages at any time.
         let has_sessions = Assumptions::of::<Node<P>>().links == Links::Sessions;
         let own = host.context.config.id;
         let mut outputs = outputs.take();
@@ -348,6 +351,7 @@ impl<P: Protocol> Machine for Instances<P> {
     const CHANNEL: Channel = P::CHANNEL;
     const CLOCK: ClockUse = P::CLOCK;
     const HAS_BULK: bool = P::Disk::HAS_BULK;
+    /// Any protocol may call `Host::choose`.
     const MAY_CHOOSE: bool = true;
     type Config = Setup;
     type Message = Tagged<P::Message>;
@@ -389,6 +393,7 @@ impl<P: Protocol> Machine for Instances<P> {
         P::assumptions()
     }
 
+    /// Returns whether any instance is repairing its data, so that further damage could lose some.
     fn repairs(&self, setup: &Setup) -> bool {
         self.live.values().any(|node| node.repairs(setup))
     }

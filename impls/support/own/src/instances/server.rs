@@ -16,6 +16,8 @@ use crate::protocol::{Protocol, Setup};
 /// Returns the operation that only starts the instance of its key. With the key 0, it starts none,
 /// and only shows that a node serves.
 pub(crate) fn start_call() -> EncodedCall {
+    // `()` is the object of protocols without clients. Its only call is `StartInstance`, which
+    // `say` encodes.
     <()>::say(&<()>::change(0))
 }
 
@@ -37,6 +39,8 @@ impl<P: Protocol> Service for Instances<P> {
     fn reply(kind: &str, response: Self::Response) -> Result<Body, Refusal> {
         match response {
             Some(returned) => Node::<P>::reply(kind, returned),
+            // A request that only starts an instance has no result, and gets the reply of the
+            // object `()`.
             None => Ok(<()>::tell(&())),
         }
     }

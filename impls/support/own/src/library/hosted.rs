@@ -42,6 +42,8 @@ pub struct HostedNode<L: Library> {
     object: Arc<ObjectState<L>>,
     /// The place of the real node, which the pool may have evicted.
     ticket: Ticket,
+    /// Some inputs that this state has received, and that are therefore possible in it. The test of
+    /// fingerprints gives them to two nodes that should be equal.
     pub(super) samples: Arc<InputSamples<L>>,
 }
 
@@ -67,6 +69,7 @@ impl<L: Library> HostedNode<L> {
         // A constant array needs a fixed length: room for nine settings of the library, and these
         // two.
         let all: &'static [Setting; 11] = &const {
+            // The padding also fills the place after `HEARTBEATS`, where `FINGERPRINT` belongs.
             let mut all = padded(L::SETTINGS, FINGERPRINT);
             all[L::SETTINGS.len()] = HEARTBEATS;
             all
@@ -142,6 +145,7 @@ impl<L: Library> HostedNode<L> {
         // shorter history.
         if digest == self.digest {
             if uses_fingerprint(host.setup()) {
+                // Test that both nodes really behave alike. If not, the check ends with an error.
                 compare_nodes(&before, self);
             }
             *self = before;
@@ -210,6 +214,7 @@ impl<L: Library> Protocol for HostedNode<L> {
             decided: 0,
             voters: None,
             object: Arc::default(),
+            // A placeholder, which `cache_node` replaces.
             ticket: Ticket::Pooled(0),
             samples: Arc::default(),
         };
@@ -253,9 +258,11 @@ impl<L: Library> Protocol for HostedNode<L> {
         vec![Property::always("Copies Agree", about, copies_agree)]
     }
 
+    /// Returns whether `core`, the nodes that are up and connected, must serve clients.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         // If the voters can change, require more than half of them, rounded up, in every node's
         // view. A change may be known only to some nodes, and another change may be under way.
+        // `believed` is a node's state in memory, even if it still waits for its disk.
         let mut nodes = cluster.nodes();
         nodes.all(|node| match &cluster.believed(node).voters {
             None => core.len() > cluster.size() / 2,
@@ -280,6 +287,8 @@ impl<L: Library> Protocol for HostedNode<L> {
         self.leads
     }
 
+    /// Returns the position in the log and a digest of the object, by which a run compares
+    /// replicas.
     fn copy(&self) -> Option<(u64, u64)> {
         Some((self.decided, digest(&*self.object) as u64))
     }

@@ -4,6 +4,9 @@
 //! node usually cannot be cloned or compared. So [`HostedNode`] identifies a state by the inputs
 //! that led to it, and replays them when the node itself is no longer in memory.
 //!
+//! A library can instead describe a node's state as text, its *fingerprint*. A check tests that
+//! nodes with the same fingerprint react alike.
+//!
 //! | file | content |
 //! |---|---|
 //! | `hosted.rs` | the library as a protocol |
@@ -85,7 +88,7 @@ pub trait Library: Sized + Send + 'static {
     /// A description in one sentence.
     const ABOUT: &'static str;
 
-    /// The service that clients use: one of [`objects`](crate::objects), or your own.
+    /// The object that clients use: one of [`objects`](crate::objects), or your own.
     type Object: Object;
     /// The library's own type for messages between nodes.
     type Message: Debug;
@@ -95,7 +98,8 @@ pub trait Library: Sized + Send + 'static {
 
     /// The links that the library expects.
     const CHANNEL: Channel = Channel::Unordered;
-    /// Settings for the command line, at most nine. [`Setup::setting`] returns their values.
+    /// Settings for the command line. Tribunal has room for at most nine. [`Setup::setting`]
+    /// returns their values.
     const SETTINGS: &'static [Setting] = &[];
     /// Seeded bugs, such as a version without a fix. [`Setup::bug`] is the name of the chosen one.
     const BUGS: &'static [Bug] = &[];
@@ -112,7 +116,8 @@ pub trait Library: Sized + Send + 'static {
     ///
     /// `check` calls this instead of [`Library::on_tick`], because no leader is elected in the few
     /// ticks for which a search has room. `simulate` uses either, depending on the seed, and `run`
-    /// always uses ticks. `--set heartbeats=1` selects ticks.
+    /// always uses ticks. The setting `heartbeats` decides: with `--set heartbeats=1`, the library
+    /// gets ticks, and times its own heartbeats and elections.
     fn on_timeout(&mut self, out: &mut Output<Self>) {
         self.on_tick(out);
     }
@@ -167,6 +172,7 @@ pub trait Library: Sized + Send + 'static {
         let base = |nodes| {
             let bounds = Bounds::of(nodes).with(Limit::Operations, 1);
             let bounds = bounds.with(Limit::Reads, 1).with(Limit::InFlight, 2);
+            // Use timeouts instead of ticks, and compare states by fingerprint.
             HostedNode::<Self>::within(bounds)
         };
         vec![

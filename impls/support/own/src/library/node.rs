@@ -1,5 +1,6 @@
-//! A running node of a library, together with the object that applies its log and the client
-//! requests that wait for it.
+//! A running node of a third-party consensus library, together with the object that applies its log
+//! and the client requests that wait for it. `HostedNode` (`hosted.rs`) stands for such a node in
+//! the states of a search, and passes inputs to it.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Debug};
@@ -23,11 +24,12 @@ pub(super) enum NodeInput<C> {
     Timeout,
     Message(NodeId, Vec<u8>),
     Request(RequestId, C),
+    /// The session with a peer has begun (true) or broken (false).
     Link(NodeId, bool),
 }
 
-/// All inputs so far, as a linked list with the last input first. States share the inputs that they
-/// have in common.
+/// All inputs so far, as a linked list with the last input first. A library's node cannot be
+/// cloned, so it is rebuilt by replaying them. States share the inputs that they have in common.
 pub(super) struct InputChain<C> {
     pub(super) last: NodeInput<C>,
     pub(super) before: Option<Arc<InputChain<C>>>,
@@ -50,6 +52,7 @@ pub(super) enum Action<L: Library> {
     Answer(RequestId, <L::Object as Object>::Return),
     Redirect(RequestId, NodeId),
     Refuse(RequestId, String),
+    /// Tells a client that the outcome of its request is unknown.
     Doubt(RequestId),
 }
 
@@ -86,7 +89,8 @@ pub(super) fn are_refusals<L: Library>(actions: &[Action<L>]) -> bool {
     !actions.is_empty() && actions.iter().all(refuses)
 }
 
-/// The real node: the library's own state, and the object that applies its decisions.
+/// The real node behind a `HostedNode`: the library's own state, and the object that applies its
+/// decisions.
 pub(super) struct LiveNode<L: Library> {
     pub(super) library: L,
     pub(super) object: ObjectState<L>,

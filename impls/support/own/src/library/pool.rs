@@ -1,5 +1,7 @@
-//! A cache of the real nodes of a library. A search has millions of states and a node takes
-//! kilobytes, so only the latest nodes are kept. A state holds a `Ticket` for its node.
+//! A cache of the *real nodes* of a third-party consensus library: the library's own values, which
+//! cannot be cloned into each state. A search has millions of states and a node takes kilobytes, so
+//! only the latest nodes are kept. A state holds a `Ticket` for its node. If the node has been
+//! evicted, the state rebuilds it by replaying its inputs.
 
 use std::any::Any;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -26,7 +28,8 @@ static POOL: Mutex<NodePool> = Mutex::new(NodePool {
 pub(super) enum Ticket {
     /// The node is in the pool, until a newer one evicts it.
     Pooled(u64),
-    /// The node of a process cannot be rebuilt, so it is kept outside the pool.
+    /// The node of a server process. A server records no inputs, so its node cannot be rebuilt, and
+    /// is kept outside the pool.
     Own(Arc<Mutex<Option<BoxedNode>>>),
 }
 

@@ -26,6 +26,7 @@ impl Object for Consensus {
         *decided.get_or_insert(value)
     }
 
+    /// Returns the sample calls that checks use: proposals of 1, 2, 3 and so on.
     fn change(number: u64) -> ConsensusCall {
         ConsensusCall::Propose(number as i64 + 1)
     }

@@ -22,6 +22,8 @@ impl Object for Counter {
     type Call = CounterCall;
     type Return = i64;
 
+    /// One counter serves for a whole run, which therefore needs no fresh instances of the
+    /// protocol.
     const IS_LASTING: bool = true;
 
     fn perform(count: &mut i64, call: &CounterCall) -> i64 {
@@ -42,6 +44,7 @@ impl Object for Counter {
     fn effect(call: &CounterCall, returned: Option<&i64>) -> Effect<i64> {
         match (call, returned) {
             (CounterCall::Read, count) => Effect::Observe(count.copied()),
+            // An increment without a response is possible in every state.
             (CounterCall::Increment, None) => Effect::Total,
             (CounterCall::Increment, Some(count)) => Effect::Change {
                 from: count - 1,
@@ -50,6 +53,8 @@ impl Object for Counter {
         }
     }
 
+    /// Returns the checker's built-in counter, which needs neither the system's name nor its
+    /// description.
     fn specification(_: &'static str, _: &'static str) -> Spec {
         Spec::Counter
     }

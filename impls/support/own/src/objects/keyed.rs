@@ -12,8 +12,9 @@ use tribunal_search::system::Clients;
 use crate::object::{EncodedCall, Object};
 use crate::protocol::Setup;
 
-/// A separate object for each key. Each one is checked on its own, and a run moves on to new
-/// keys, so histories stay short.
+/// A separate object, such as a register, for each key. A protocol names it as its `Object`, which
+/// defines what clients may call and expect. Each key is checked on its own, and a run moves on to
+/// new keys, so histories stay short.
 #[derive(Clone, Copy, Debug)]
 pub struct Keyed<O>(PhantomData<fn() -> O>);
 
@@ -41,7 +42,8 @@ fn at_key<S: Default + PartialEq, R>(
     answer
 }
 
-/// The number of the first change that uses the second key.
+/// The number of the first sample call (`Object::change`) that uses the second key. One call in
+/// sixteen does, and it is the last of them.
 pub(crate) const OTHER_KEY: u8 = 15;
 
 impl<O: Object> Object for Keyed<O>
@@ -68,8 +70,8 @@ where
         })
     }
 
-    /// Passes on only `Effect::Total`. The other effects name the state of one key, and not of all
-    /// keys.
+    /// Passes on only `Effect::Total`, which says that a call is possible in every state. The other
+    /// effects name the state of one key, and not of all keys.
     fn effect(call: &KeyedCall<O::Call>, returned: Option<&O::Return>) -> Effect<Self::State> {
         match O::effect(&call.call, returned) {
             Effect::Total => Effect::Total,
@@ -83,6 +85,7 @@ where
 
     const HAS_TRANSACTIONS: bool = O::HAS_TRANSACTIONS;
 
+    /// Encodes a response for a client.
     fn tell(returned: &O::Return) -> Body {
         O::tell(returned)
     }
@@ -107,8 +110,10 @@ where
     }
 
     const HAS_KEYS: bool = true;
+    /// A run moves on to new keys, so it needs no fresh instances of the protocol.
     const IS_LASTING: bool = true;
 
+    /// Encodes a call for a history, with its key.
     fn say(call: &KeyedCall<O::Call>) -> EncodedCall {
         EncodedCall {
             key: Value::Int(call.key as i64),
@@ -116,6 +121,7 @@ where
         }
     }
 
+    /// Decodes a call that `say` has encoded.
     fn said(said: &EncodedCall) -> Result<KeyedCall<O::Call>, String> {
         let Value::Int(key @ 0..) = said.key else {
             return Err(format!(

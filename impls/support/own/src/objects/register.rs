@@ -4,7 +4,8 @@ use tribunal_checker::specification::Effect;
 
 use crate::Object;
 
-/// Holds the last written number, and nil at first.
+/// An object that a protocol can offer to its clients. It holds the last written number, and nil at
+/// first.
 #[derive(Clone, Copy, Debug)]
 pub enum Register {}
 
@@ -22,6 +23,8 @@ impl Object for Register {
     type Call = RegisterCall;
     type Return = Option<i64>;
 
+    /// One register serves for a whole run, which therefore needs no fresh instances of the
+    /// protocol.
     const IS_LASTING: bool = true;
 
     fn perform(current: &mut Option<i64>, call: &RegisterCall) -> Option<i64> {
@@ -34,6 +37,7 @@ impl Object for Register {
         }
     }
 
+    /// Returns the sample calls that checks use: writes of 1, 2, 3 and so on.
     fn change(number: u64) -> RegisterCall {
         RegisterCall::Write(number as i64 + 1)
     }
@@ -51,6 +55,8 @@ impl Object for Register {
         }
     }
 
+    /// Returns the checker's built-in register, which needs neither the system's name nor its
+    /// description.
     fn specification(_: &'static str, _: &'static str) -> Spec {
         Spec::Register
     }

@@ -1,4 +1,6 @@
-//! Transactions that span requests: their steps, and the JSON of clients.
+//! Transactions that span requests, for protocols whose object is `Transactions`. A client can send
+//! a whole transaction at once, or one *step* in each request, as in SQL. This file has the steps,
+//! and the JSON of clients. `seen` lists the result of each operation.
 //!
 //! | request | reply |
 //! |---|---|
@@ -8,9 +10,9 @@
 //! | `txn` with `txn`, a list of operations | `seen` |
 //! | `commit`, `rollback` | |
 //!
-//! The released types of calls and responses are exhaustive, and traces contain them, so they
-//! cannot gain variants. A step therefore travels as a [`Transaction`] whose first operation is a
-//! header: an addition whose lower limit no number can reach.
+//! The public types `Transaction` and `Committed` are exhaustive, and the recorded traces of nodes
+//! contain them, so they cannot gain variants. A step therefore travels as a [`Transaction`] whose
+//! first operation is a header: an addition whose lower limit no number can reach.
 
 use serde_json::{Value as Json, json};
 use tribunal_runtime::client::{BEGIN, COMMIT, TRANSACTION, TXN};
@@ -97,7 +99,8 @@ pub(crate) fn parse_request(kind: &str, body: &Body) -> Result<Option<Step>, Ref
         let number = body.get(field).filter(|it| it.is_i64() || it.is_u64());
         number.ok_or_else(|| Refusal::malformed("a whole number", field))
     };
-    // A `read` or `write` is rewritten as a `txn` with one operation, and parsed as such.
+    // A `read` or `write` is rewritten as a `txn` with one operation. The built-in two-phase commit
+    // has the same format, so its parser is used; `.0` is the list of operations.
     let run = |body: &Body| Ok(Step::Run(transaction()?, TwoPhase::request(TXN, body)?.0));
 
     let step = match kind {

@@ -105,6 +105,7 @@ impl Object for Transactions {
 
     /// Executes the transaction on the latest snapshot.
     fn perform(state: &mut Versions, Transaction(operations): &Transaction) -> Committed {
+        // A transaction that cannot run writes nothing, and has no results.
         let (seen, writes) = state.run(operations, state.commits).unwrap_or_default();
         state.commit(writes);
         Committed(seen)
@@ -138,8 +139,8 @@ impl Object for Transactions {
     /// The first two write the same key, so one of them is aborted if they overlap. The second and
     /// the third may each miss the write of the other.
     ///
-    /// The fourth increases the number, the fifth subtracts its current value, and the sixth reads
-    /// it and writes another key.
+    /// The fourth adds 1 to the number. The fifth subtracts 1 unless the result would be negative,
+    /// and reads the number. The sixth reads the number, and overwrites it.
     fn change(number: u64) -> Transaction {
         let value = number as i64 + 1;
         let append = |key| Operation::Append { key, value };
@@ -170,6 +171,7 @@ impl Object for Transactions {
     );
     const HAS_TRANSACTIONS: bool = true;
 
+    /// Encodes a call for a history, as a list of operations such as `["r", 1, null]`.
     fn say(Transaction(operations): &Transaction) -> EncodedCall {
         let word = |(f, key, value): (&str, Key, Option<i64>)| {
             Word::List(vec![f.into(), Word::Int(key as i64), value.into()])
@@ -193,6 +195,7 @@ impl Object for Transactions {
         TwoPhase::request(&said.f, &body).map_err(|refusal| refusal.text)
     }
 
+    /// Encodes a response for a client, in the format of two-phase commit.
     fn tell(returned: &Committed) -> Body {
         TwoPhase::reply(TXN, returned.clone()).unwrap_or_default()
     }

@@ -85,6 +85,8 @@ impl<C: Calls> Object for Unchecked<C> {
 #[doc(hidden)] // no protocol ever gets it
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum HarnessCall {
+    /// Start a fresh cluster (an *instance*) of the protocol in the running processes. The wrapper
+    /// `Instances` handles this call.
     StartInstance,
 }
 

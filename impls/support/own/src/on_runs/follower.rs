@@ -2,9 +2,16 @@
 //! properties on that state. `mod.rs` replays the nodes' traces and reports each step here.
 //!
 //! As in the model, an output is released as soon as the disk allows, and a persist is durable once
-//! its node is notified. An *instance* is one fresh execution of the protocol within the run. A
-//! node that has not started an instance yet is treated as if it had just started it. The
-//! *properties of the end* must come to hold by the end of an instance.
+//! its node is notified.
+//!
+//! An *instance* is one fresh execution of the protocol within the run. A protocol that ends soon,
+//! such as an election, is executed again and again, so that the whole run tests something. A
+//! protocol without instances is followed as the single instance `WHOLE_CLUSTER`. A node that has
+//! not started an instance yet is treated as if it had just started it. The *properties of the end*
+//! must come to hold by the end of an instance.
+//!
+//! Checks may take only about half of the time of a replay. `judge` measures their time, and steps
+//! are not checked while it is used up.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -28,6 +35,7 @@ pub(super) struct Follower<P: Protocol> {
     model: Model<P>,
     setup: Setup,
     judge: ObservedJudge,
+    /// The properties to check: those of steps, those of the end, or all.
     which: RunProperties,
     instances: BTreeMap<Instance, FollowedInstance<P>>,
     /// The oldest live instance. A node that crashes may restart earlier instances, but has no
@@ -44,6 +52,8 @@ struct CurrentCall<P> {
     node: NodeId,
     line: usize,
     clock: Clock,
+    /// True if the call is in the final part of the run, where the properties of the end are
+    /// checked.
     is_at_end: bool,
     /// True if the states in this call are checked. There may be no time left for that.
     is_judged: bool,
@@ -268,6 +278,7 @@ impl<P: Protocol> Follower<P> {
     /// Such an instance has reached its end, even if faults continue.
     fn judge_end_if_at_rest(&mut self, instance: Instance) {
         let followed = &self.instances[&instance];
+        // Messages in flight would wake the nodes, unless the links may lose them all.
         let is_at_rest = followed.is_idle() && self.judge.may_stay_silent(&followed.cluster);
         if is_at_rest && followed.is_whole() && self.is_up_to_date(instance) {
             self.findings.checked_ends += 1;
@@ -462,6 +473,7 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
         self.judge_rules(instance, node);
         self.judge_invariants(instance);
         if self.call.is_at_end {
+            // Only record the properties that hold. The others may still come to hold later.
             self.judge_end(instance);
         }
         self.judge.count_time(since);
@@ -475,6 +487,8 @@ impl<P: Protocol> InstanceWatcher<P> for Follower<P> {
             followed.show(&self.model, id, node);
         }
 
+        // This check can find a violation in the middle of a run, so it belongs to the check of
+        // steps. A pass with `OfEnd` looks only at the end of the run.
         if self.which != RunProperties::OfEnd {
             self.judge_end_if_at_rest(instance);
         }

@@ -1,8 +1,12 @@
 //! Checks a protocol's own properties on a run, from the traces of its nodes.
 //!
-//! The runtime merges the traces into one order of steps that is a path of the model. This module
-//! repeats each step, and `follower.rs` keeps the state that the model would then have. So a violation is
-//! a state that the protocol can reach, even if the real nodes were not in it at the same moment.
+//! The runtime merges the traces into one order of steps that is a path of the *model*: the
+//! protocol as `check` explores it. This module repeats each step, and `follower.rs` keeps the
+//! state that the model would then have. So a violation is a state that the protocol can reach,
+//! even if the real nodes were not in it at the same moment.
+//!
+//! An *instance* is one of many fresh executions of a short-lived protocol within a run. A
+//! *property of the end* must hold once faults and requests have stopped, as convergence does.
 
 mod follower;
 
@@ -107,6 +111,7 @@ pub(crate) fn check_run<P: Protocol>(
     };
     // The last states are the end of the run only if every trace was replayed in full.
     if is_complete {
+        // Show the follower the latest state of the nodes whose steps it has not checked.
         follower.refresh(|node, instance| replay.nodes.get(&node)?.machine.node(instance));
         follower.judge_last_states();
     }
@@ -159,6 +164,7 @@ impl<P: Protocol> RunReplay<P> {
         let Some(follower) = &mut self.follower else {
             return ControlFlow::Break(());
         };
+        // If the follower checks this call, it first needs the latest state of all nodes.
         if follower.begin_call(&call) {
             follower.refresh(|node, instance| self.nodes.get(&node)?.machine.node(instance));
         }
@@ -177,6 +183,7 @@ impl<P: Protocol> RunReplay<P> {
             }
         });
 
+        // The follower can forget an instance once every node has ended it.
         let oldest = self.nodes.values().map(|node| node.machine.oldest()).min();
         follower.end_call(oldest.unwrap_or_default())
     }

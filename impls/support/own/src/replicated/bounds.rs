@@ -12,9 +12,13 @@ use super::COMPACT;
 use crate::limits::{batch_bytes, queue_bytes, queue_length, size_of_call};
 use crate::protocol::Setup;
 
-/// The bug of earlier releases that had no limits in bytes. Their traces are replayed with it.
+/// The bug of earlier releases that had no limits in bytes. A *trace* records the inputs of a node,
+/// and those of such releases are replayed with this bug. The number only distinguishes it from
+/// other bugs of earlier releases.
 const UNBOUNDED: LaterBug = LaterBug::new(9, "replicated-without-byte-limits");
 
+/// The fixes that earlier releases lack. `since` is the first version of the trace format whose
+/// nodes have the fix.
 pub(crate) const FIXES: &[Fix] = &[Fix {
     bug: UNBOUNDED,
     since: 3,
@@ -30,7 +34,7 @@ const LOG_BYTES_MAX: u64 = 64 << 20;
 /// A compacted log keeps one in this many entries or bytes, for nodes that lag slightly.
 const KEEP_ONE_IN: u64 = 8;
 
-/// The byte counts that a node must keep within limits.
+/// The load on a node, as byte counts that it must keep within limits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Load {
     /// The bytes of the node's own calls that are not yet in the log.
@@ -68,6 +72,7 @@ pub(super) fn one_message<'a, T: Serialize>(entries: &'a [T], setup: &Setup) -> 
     if setup.has_bug(UNBOUNDED) {
         return entries;
     }
+    // `batch_bytes` lowers the limit if the setting `batch-limit` asks for that.
     let most = batch_bytes(MESSAGE_WEIGHT_MAX, setup);
     &entries[..count_within(entries.iter().map(size_of_call), most)]
 }
@@ -123,6 +128,7 @@ impl Load {
         // §5.1.2). All parts but the last have the same size.
         let parts = &raft.snapshot().parts;
         let previous = parts.first().map_or(0, Weigh::weight) * parts.len() as u64;
+        // An object that fits into one message is cheap to copy, so it never delays a snapshot.
         if previous > batch_bytes(MESSAGE_WEIGHT_MAX, setup) && self.logged < previous {
             return None;
         }
@@ -134,6 +140,7 @@ impl Load {
             .slice(applied.saturating_sub(keep) + 1, keep.min(applied) as usize);
         let sizes = latest.iter().rev().map(Weigh::weight);
         let fitting = count_within(sizes, bytes_max / KEEP_ONE_IN);
+        // Keep fewer than `keep` only if the limit in bytes demands it. A shorter log stays whole.
         Some(if fitting < latest.len() {
             fitting as u64
         } else {

@@ -54,7 +54,9 @@ const PART_BYTES: u64 = 1 << 10;
 /// The largest [`COMPACT`] with which a simulation sees the log shrink several times.
 const OFTEN_COMPACTED: u8 = 4;
 
-/// The [`Protocol::growth`] of a protocol in which only an embedded log could grow.
+/// The [`Protocol::growth`] of a protocol in which only an embedded log could grow. It tells a
+/// simulation which data may grow with the number of operations. If the log is compacted often,
+/// nothing may. Otherwise, the data that survives a restart may.
 pub fn log_growth(setup: &Setup) -> Growth {
     let has_raft = setup.setting_or_default(&LOG) == 1;
     if has_raft && setup.setting_or_default(&COMPACT) <= OFTEN_COMPACTED {
@@ -65,7 +67,8 @@ pub fn log_growth(setup: &Setup) -> Growth {
 }
 
 /// Checks that nodes at the same position have the same [`Protocol::copy`], as a run also requires.
-/// For use in [`Protocol::left_behind`].
+/// For use in [`Protocol::left_behind`]. `core` lists the nodes that are up and connected. Nodes
+/// that wait for their disks are skipped.
 #[doc(hidden)] // for the built-in systems
 pub fn copies_agree<P: Protocol>(cluster: &Cluster<P>, core: &[NodeId]) -> Judgement {
     let copies = core.iter().filter_map(|node| cluster.shown(*node)?.copy());
@@ -98,9 +101,10 @@ pub enum Message<C> {
     Raft(raft::Message),
     /// A request to add this entry to the log, unless it is already there.
     Ask(LogEntry<C>),
-    /// The entries of the log, from a position on.
+    /// The entries of the log, from a position on. Only for a log on a single node.
     Agreed(u64, Vec<LogEntry<C>>),
-    /// A request for the entries of the log, from this position on.
+    /// A request for the entries of the log, from this position on. Only for a log on a single
+    /// node.
     Missing(u64),
 }
 
@@ -192,6 +196,7 @@ struct ReplicaState<S, C> {
     call_count: u64,
     /// The calls of this node that are not yet in the log.
     pending: BTreeMap<u64, (RequestId, C)>,
+    /// The bytes of pending calls, of recent log entries and of resends, each of which has a limit.
     load: Load,
 }
 
@@ -212,9 +217,12 @@ impl<O: Object> Replicated<O> {
         self.0.applied
     }
 
-    /// Returns whether the copy reflects every call that this node, with the given id, made before
-    /// its latest start and that can still take effect. After a restart, that is known only once a
-    /// new call has been applied.
+    /// Returns whether the copy reflects all calls that this node, with the given id, made before
+    /// its latest start.
+    ///
+    /// A call from before a crash may still be on its way to the log. Once a call of the new start
+    /// has been applied, such older calls are ignored, so the result is true from then on. A
+    /// protocol asks this before it concludes from its copy that one of its calls never happened.
     pub fn shows_earlier_calls(&self, id: NodeId) -> bool {
         let has_called = self.0.call_count > 0;
         // `starts` includes the current start only after its first call.
@@ -245,6 +253,8 @@ where
     O: Object,
     O::State: Serialize + DeserializeOwned,
 {
+    /// Returns the node that adds entries to the log, as far as this node knows. `host` is this
+    /// node's environment.
     fn leader(&self, host: &Host<'_, Self>) -> Option<NodeId> {
         match &self.0.raft {
             _ if self.keeps_log(host.id()) => Some(host.id()),
@@ -276,7 +286,8 @@ where
     fn repeat_calls(&mut self, host: &mut Host<'_, Self>) {
         let sizes = self.0.pending.values().map(|(_, call)| size_of_call(call));
         let count = self.0.load.repeatable(sizes, host.setup);
-        // Earlier resends used up the allowance, so try again at the next timeout.
+        // Only a limited number of bytes is resent at each timeout. Earlier resends have exceeded
+        // that, so try again at the next timeout.
         if count == 0 && !self.0.pending.is_empty() {
             host.set_timer(Timer::Again, Span::Retry);
         }
@@ -315,6 +326,8 @@ where
     /// Applies the next log entry to the copy, and answers this node's requests that it completes.
     fn apply(&mut self, entry: &LogEntry<O::Call>, host: &mut Host<'_, Self>) {
         self.0.applied += 1;
+        // One entry can complete several calls: the release of a lock also completes a waiting
+        // request for it.
         for (done, returned) in self.0.copy.apply::<O>(entry, host.setup) {
             if done.from == host.id()
                 && done.start == self.0.starts
@@ -371,7 +384,7 @@ where
     }
 
     /// Reports an unknown outcome for the pending calls that a snapshot already includes. They took
-    /// effect while the node was down, so their results are lost.
+    /// effect while this node was behind, and a snapshot has no results.
     fn doubt_missed_calls(&mut self, host: &mut Host<'_, Self>) {
         let (id, start, copy) = (host.id(), self.0.starts, &self.0.copy);
         let missed = |number: &u64, _: &mut _| copy.has_applied(id, start, *number);
@@ -408,8 +421,10 @@ where
 fn raft_config(setup: &Setup) -> raft::Config {
     let mut config = raft::Config::new(setup.id, setup.nodes.iter().copied());
     config.compact_after = None;
+    // Raft's configuration has no field for lowered limits, so they are encoded in `compact_keep`.
     config.compact_keep = log_limits(setup).mark(config.compact_keep);
 
+    // To replay a trace of an earlier release, switch on the bugs that Raft had in that release.
     let is_of_raft = |bug: &&LaterBug| Raft::FIXES.iter().any(|fix| fix.bug == **bug);
     for bug in setup.earlier_bugs.iter().filter(is_of_raft) {
         Raft::restore_bug(&mut config, *bug);

@@ -12,7 +12,8 @@ use crate::protocol::Setup;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct ObjectReplica<S, C> {
     pub(super) object: S,
-    /// Calls that are not possible yet, oldest first.
+    /// Calls that are not possible yet (`Object::is_possible`), such as a request for a lock that
+    /// is held. The oldest comes first.
     waiting: Vec<LogEntry<C>>,
     /// The calls of each node that have appeared in the log, for detecting duplicates.
     done: BTreeMap<NodeId, AppliedCalls>,
@@ -21,6 +22,7 @@ pub(super) struct ObjectReplica<S, C> {
 /// The executed calls of a node since its latest start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct AppliedCalls {
+    /// The number of that start of the node (its incarnation).
     start: u64,
     /// The number up to which all calls have been applied.
     up_to: u64,
