@@ -1,8 +1,9 @@
 //! The log lines in which a node reports its protocol's events, such as votes and decisions, to the
 //! harness.
 //!
-//! The harness compares these *claims* across nodes and restarts, as it does with `log-means` of a
-//! manifest.
+//! The harness compares these *claims* across nodes and restarts, and reports contradictions. It
+//! does the same for a third-party system whose manifest has patterns for such lines, under
+//! `log-means`.
 
 use std::fmt;
 

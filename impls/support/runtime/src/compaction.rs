@@ -6,7 +6,7 @@ pub struct Compaction {
     /// The number of committed entries that starts a compaction.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub after: Option<u64>,
-    /// The number of entries that remain; a tenth by default.
+    /// The number of entries that remain; by default, a tenth of `after`.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub keep: Option<u64>,
 }

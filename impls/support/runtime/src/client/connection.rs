@@ -25,6 +25,8 @@ pub struct Connection {
 impl Connection {
     /// Opens a connection.
     pub async fn open(address: SocketAddr) -> io::Result<Connection> {
+        // `track_fds` passes the result on, and notes if this process has run out of file
+        // descriptors.
         let stream = track_fds(TcpStream::connect(address).await)?;
         stream.set_nodelay(true)?;
         Ok(Connection {
@@ -66,6 +68,8 @@ impl Connection {
     pub async fn ask(&mut self, dest: &str, mut body: Body) -> Result<Body, ClientError> {
         self.msg_id += 1;
         body.insert("msg_id".into(), self.msg_id.into());
+        // The format is Maelstrom's. Replies return on the same connection, so all clients can be
+        // `c1`.
         let line = json!({ "src": "c1", "dest": dest, "body": body }).to_string() + "\n";
         self.stream.get_mut().write_all(line.as_bytes()).await?;
         // Skip replies to earlier requests.

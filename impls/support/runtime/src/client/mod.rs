@@ -31,7 +31,7 @@ use crate::service::{Body, Code, one_field};
 /// The operation that reads the copy of a single node.
 const GET: &str = "get";
 
-/// A write whose completion contains its position.
+/// A write whose completion contains its position in the order of all writes.
 const SET: &str = "set";
 
 /// A logical client of the store.
@@ -71,6 +71,7 @@ impl StoreClient {
         // A read changes nothing, so it can be retried without a ticket.
         if matches!(invocation.f.as_str(), "read" | GET) {
             let retries = self.requester.options.retry;
+            // `true` marks a read, which definitely fails if its response is lost.
             let retry = self.requester.retry_state(true, retries);
             return match self.requester.send(retry, &body, deadline).await {
                 verdict if invocation.f == GET => self.with_position(verdict, value_in),
@@ -85,6 +86,7 @@ impl StoreClient {
             // The operation itself was never sent.
             Err(why) => return Completion::Fail(format!("no session: {why}")),
         };
+        // `false` marks a change. It may be retried only if it has a ticket.
         let mut retry = self.requester.retry_state(false, ticket.is_some());
         if let Some((session, serial)) = ticket {
             retry = retry.in_session();
@@ -94,7 +96,8 @@ impl StoreClient {
 
         let verdict = self.requester.send(retry, &body, deadline).await;
         if matches!(&verdict, OpOutcome::Info(_)) {
-            // The session may have executed this command or not, so the client needs a new one.
+            // The session may have executed this command or not, or may have expired. So the client
+            // opens a new one for its next command.
             self.session = None;
         }
         if invocation.f == SET {

@@ -1,7 +1,8 @@
 //! A client of a machine that provides a single object.
 //!
-//! The operation is the type of the body, and its value is in the field `value`, as in a history.
-//! The history records the `value` of the answer.
+//! Requests are lines of JSON with a `body`. The body's field `type` is the name of the operation,
+//! and its fields `key` and `value` are as in a history. The history records the `value` of the
+//! answer.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -45,6 +46,7 @@ impl ObjectClient {
         }
         let reads = self.read.as_ref() == Some(&invocation.f);
         let retries = reads && self.requester.options.retry;
+        // `reads` makes a lost response a definite failure. `retries` allows another attempt.
         let retry = self.requester.retry_state(reads, retries);
         let deadline = Instant::now() + self.requester.options.timeout;
         match self.requester.send(retry, &body, deadline).await {

@@ -71,6 +71,7 @@ impl SuspectsClient {
 }
 
 fn parse_suspects(reply: &Body) -> Result<Value, ClientError> {
+    // Only an error has the field `text`.
     if let Some(text) = reply.get("text").and_then(Json::as_str) {
         return Err(ClientError::Refused(text.to_owned()));
     }

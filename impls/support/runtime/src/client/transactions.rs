@@ -43,7 +43,7 @@ pub struct TransactionsClient {
 impl TransactionsClient {
     /// Creates a client of the node with this client address.
     pub fn new(node: NodeNumber, address: SocketAddr, mut options: ClientOptions) -> Self {
-        // A transaction has no ticket, so it is never repeated.
+        // The servers cannot recognise a repeated transaction, so it is never repeated.
         options.retry = false;
         let requester = Requester::new(node, [(node, address)].into(), options);
         TransactionsClient {
@@ -71,6 +71,7 @@ impl TransactionsClient {
             let (Ok(outcome) | Err(outcome)) = self.send_in_steps(&txn, deadline).await;
             outcome
         } else {
+            // No retries (`false`), and no redirects (0).
             let retry = RetryState::new(txn.is_read(), false, 0);
             let body = txn_body(&txn.micros);
             self.requester.send(retry, &body, deadline).await
@@ -116,6 +117,7 @@ impl TransactionsClient {
     /// Sends a step that precedes the commit. Like a read, such a step definitely fails if its
     /// response is lost.
     async fn send_step(&mut self, body: Body, deadline: Instant) -> Result<Body, OpOutcome<Body>> {
+        // Count it as a read (`true`), without retries (`false`) or redirects (0).
         let retry = RetryState::new(true, false, 0);
         match self.requester.send(retry, &body, deadline).await {
             OpOutcome::Ok(reply) => Ok(reply),

@@ -25,7 +25,8 @@ pub const EXIT_PANIC: u8 = 255;
 /// The exit code of a node that crashed at the requested place.
 pub const EXIT_CRASH_AT: u8 = 86;
 
-/// The environment of a node. The machine's own configuration contains everything for the protocol.
+/// The environment of a node: its addresses, files and timers. The node's state machine never sees
+/// these options. It has its own configuration, with everything that the protocol needs.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The node.
@@ -140,7 +141,7 @@ impl Default for ClockOptions {
 /// The artificial delay of a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SlowDisk {
-    /// A delay before each write of a frame.
+    /// A delay before each write to the journal.
     pub delay: Duration,
     /// A random additional delay, from zero to this.
     pub jitter: Duration,

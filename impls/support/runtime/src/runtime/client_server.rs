@@ -66,6 +66,7 @@ impl ReplyTo {
         envelope.insert("src".into(), self.node.to_string().into());
         envelope.extend(self.client.map(|client| ("dest".into(), client.into())));
         let line = Json::from(envelope).to_string() + "\n";
+        // `None`: a client's connection has no numbered sessions, as those of peers do.
         self.outbox.push(None, line.into_bytes());
     }
 }
@@ -94,6 +95,7 @@ pub(super) fn status_body(view: &View, repairs: bool, incarnation: u64) -> Body 
         let open = json!({ "undecided": open.undecided, "in_doubt": Json::from_iter(in_doubt) });
         body.insert("transactions".into(), open);
     }
+    // The node is repairing its data, so further damage could lose some.
     if repairs {
         body.insert("repairs".into(), true.into());
     }
@@ -222,8 +224,9 @@ fn parse_call(
     }))
 }
 
-/// Wraps a request for the state machine. A request that adds a node is kept apart, because the
-/// host must complete it from the command line.
+/// Wraps a request for the state machine. A request that adds a node is kept apart. This node must
+/// first fill in facts that its state machine does not know, such as the new node's address from
+/// `--peer`.
 fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
     let text = |field| body.get(field).and_then(Json::as_str);
     let adds = kind == "reconfigure" && text("change") == Some("add-learner");
@@ -235,8 +238,9 @@ fn machine_call(request: BoxValue, kind: &str, body: &Body) -> ClientCall {
     ClientCall::Add { node, body }
 }
 
-/// Parses the place where the node should crash: `after` which output, `of` which kind if given,
-/// and its `ordinal` counted from this request. Returns `None` without `after`.
+/// Parses the place where the node should crash. `after` names an output, such as `send` or
+/// `persist`. `of`, if given, names the kind of message or record. `ordinal` counts such outputs
+/// from this request on. Returns `None` without `after`.
 fn crash_point(machine: &MachineType, body: &Body) -> Result<Option<CrashPoint>, Refusal> {
     let Some(after) = body.get("after") else {
         return Ok(None);

@@ -1,4 +1,4 @@
-//! The node's own clock, for machines that use one.
+//! The node's own clock, for state machines that use one.
 
 use std::time::Duration;
 
@@ -31,8 +31,9 @@ impl NodeClock {
     /// machines.
     ///
     /// The time of day would be wrong here: setting it back by an hour would make every lease an
-    /// hour longer. A clock that stops while the computer sleeps would be wrong too: a leader would
-    /// wake up and trust a lease that has ended for the others.
+    /// hour longer. Only a seeded bug uses it, through `can_be_set`. A clock that stops while the
+    /// computer sleeps would be wrong too: a leader would wake up and trust a lease that has ended
+    /// for the others.
     pub(super) fn read(&self) -> Clock {
         if let Some(set) = self.frozen {
             return set;

@@ -24,12 +24,15 @@ use crate::service::{Body, Code, Refusal};
 #[derive(Clone)]
 pub(super) struct PeerQueues {
     pub(super) outbox: Arc<Outbox>,
-    /// The queue for the peer's incoming connections; `None` without sessions.
+    /// The queue for the peer's incoming connections, each of which offers a new *session*: an
+    /// ordered connection whose start and end the state machine learns of. `None` for protocols
+    /// without sessions.
     pub(super) offers: Option<mpsc::Sender<SessionOffer>>,
 }
 
 /// A node's knowledge of the members, in a cluster whose members can change.
 pub(super) struct KnownMembers {
+    /// The members in the data folder's file `members`. `roster` extends them by those in the log.
     stored: Members,
     roster: Option<Roster>,
     /// The address that each added peer has given in its latest greeting.
@@ -139,7 +142,8 @@ impl Directory {
     }
 
     /// Wakes the tasks that wait to dial again. A peer that has greeted this node would also accept
-    /// its connection.
+    /// its connection. Does nothing in a cluster with fixed members, whose tasks just wait for
+    /// their next attempt.
     pub(super) fn note_welcome(&self) {
         if self.known.is_some() {
             self.news.send_replace(());
@@ -161,8 +165,9 @@ impl Directory {
     }
 
     /// Completes a request to add a node with facts that only the command line and the data folder
-    /// have. These are the node's address, if the log needs one, and the founders, which are in no
-    /// log of a node that joined under release 0.6.0.
+    /// have. One is the node's address, if the log needs it. The other is the *founders*, the first
+    /// members of the cluster. Release 0.6.0 did not write them to the log, so a node that joined
+    /// under it cannot find them there.
     pub(super) fn complete_addition(&self, node: NodeId, body: &mut Body) -> Result<(), Refusal> {
         let text = body.get("address").and_then(Json::as_str);
         let address = text.and_then(|text| text.parse().ok());

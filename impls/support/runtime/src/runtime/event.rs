@@ -22,7 +22,8 @@ pub(super) enum HostEvent {
 pub(super) enum ClientCall {
     /// A request to the machine.
     Request(BoxValue),
-    /// A request to the machine that adds a node, which the host may have to complete.
+    /// A request to the machine that adds a node. The host may first have to fill in the node's
+    /// address and the cluster's first members.
     Add { node: NodeId, body: Body },
     /// A request for the node's status.
     Status,

@@ -13,7 +13,7 @@ use super::NodeError;
 use super::journal::{DataFolder, DynJournal, FOLDERS};
 use super::stored_settings::StoredSettings;
 
-/// The part of a peer's greeting that describes its data folder.
+/// The part of a peer's greeting that describes its data folder, like an identity card.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FolderCard {
     ids: FolderGreeting,
@@ -27,6 +27,8 @@ pub(super) enum Mismatch {
     PeerHasLostFolder,
     /// This node had another folder before.
     HasLostFolder,
+    /// Another reason, in words: different settings, another cluster, or ids that could not be
+    /// stored.
     Other(String),
 }
 
@@ -54,13 +56,14 @@ pub(super) struct KnownFolders {
     folder: Arc<DataFolder>,
     /// The content of the file [`FOLDERS`].
     ids: FolderIds,
+    /// The precautions against a lost folder, such as refusing clients until a peer has accepted
+    /// it.
     guard: FolderGuard,
     settings: StoredSettings,
 }
 
 impl KnownFolders {
-    /// Reads the stored ids, or gives a new folder a random id. A node without peers must treat an
-    /// empty folder as its first, because it may be the only node.
+    /// Reads the stored ids, or gives a new folder a random id.
     pub(super) fn open(
         journal: &DynJournal,
         has_peers: bool,
@@ -72,6 +75,8 @@ impl KnownFolders {
             Some(ids) => ids,
             None => {
                 let own = FolderId(SysRng.try_next_u64().map_err(io::Error::other)?);
+                // An empty folder may replace a lost one, until a peer accepts it. A node without
+                // peers has nobody to ask, so it trusts its folder.
                 let ids = FolderIds::new(own, journal.is_empty() && has_peers);
                 folder.store(FOLDERS, &ids).map_err(NodeError::Disk)?;
                 ids
@@ -109,6 +114,7 @@ impl KnownFolders {
 
         if ids != self.ids {
             let stored = self.folder.store(FOLDERS, &ids);
+            // No message may be accepted from a peer whose id is not stored, so refuse the peer.
             stored.map_err(|error| format!("failed to {error}"))?;
             self.ids = ids;
         }

@@ -31,11 +31,14 @@ pub(crate) struct Claimed {
 /// The content of the file [`MEMBERS`]. A greeting between peers carries it too.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Members {
-    /// The nodes on this node's first command line; empty if the node has joined.
+    /// The nodes on this node's first command line; empty if the node has joined. Later command
+    /// lines are checked against them.
     pub founders: BTreeSet<NodeId>,
-    /// The founders of the node's cluster, which distinguish it from other clusters. This is empty
-    /// in a folder of release 0.5.0, which takes its `founders` from the next command line. That
-    /// line may differ from those of other nodes.
+    /// The founders of the node's cluster, which peers compare to distinguish it from other
+    /// clusters. A node that has joined learns them from the log.
+    ///
+    /// This is empty in a folder of release 0.5.0, which takes its `founders` from the next command
+    /// line. That line may differ from those of other nodes.
     origin: BTreeSet<NodeId>,
     /// The addresses of added nodes, each with a rank that only release 0.6.0 reads. Only that
     /// release has stored any in the file.
@@ -72,6 +75,8 @@ impl Members {
             founders: claimed.founders.clone(),
             ..Members::default()
         };
+        // Only the command line of a node without data is known to name the cluster's true
+        // founders.
         if is_empty {
             first.origin = claimed.founders.clone();
         }

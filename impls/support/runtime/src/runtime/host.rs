@@ -64,17 +64,23 @@ struct StatusRequest {
     origin: ReplyTo,
     view: View,
     led_since: Option<Instant>,
+    /// True if the node is repairing its data, so that further damage could lose some.
     repairs: bool,
+    /// The number of requests that the node has executed, if the nodes share the work.
     served: Option<u64>,
 }
 
 /// The recovered data and the configuration from which a state machine starts.
 pub(super) struct Recovered {
     pub journal: DynJournal,
+    /// The durable state that was read from the journal into memory.
     pub memory: Box<dyn DynDurable>,
+    /// The options with which the node was started, as a trace records them.
     pub role: NodeConfig,
     pub config: DynConfig,
-    /// The cases of the free choices at the start, if a harness scripts the node.
+    /// The answers to the state machine's free choices (such as a vote) during its start. They are
+    /// given if a harness supplies all inputs of the node (`scripted.rs`), and are random
+    /// otherwise.
     pub chosen: Option<Vec<u8>>,
 }
 
@@ -102,7 +108,9 @@ pub(super) struct MachineHost {
     request_next: u64,
     status_queue: VecDeque<StatusRequest>,
     recorder: Recorder,
+    /// Logs votes and decisions, which the harness compares across nodes.
     claims: ClaimLog,
+    /// The seeded bug of the runtime itself, if any.
     mutant: Option<Mutant>,
     /// The epoch that the machine leads, and the time when it began.
     leads: Option<(u64, Instant)>,
@@ -196,7 +204,9 @@ impl MachineHost {
             let persists_max = if is_single { 1 } else { usize::MAX };
             if let Some(frame) = self.gate.take_frame(persists_max) {
                 self.writes_kind = self.is_of_kind(&frame);
-                // Crash before the write if asked to. The top of the loop performs the crash.
+                // Crash before the write if asked to. `count_output` returns true if this is the
+                // requested place; a persist is never early (`false`), and has no response to
+                // deliver first (`None`). The top of the loop performs the crash.
                 if self.writes_kind && self.count_output(CrashAfter::PersistAsked, false, None) {
                     continue;
                 }
@@ -208,7 +218,8 @@ impl MachineHost {
                 self.backlog.clear();
             }
 
-            // A stalled node takes no events and fires no timers. Reliable links still resend.
+            // A node stalls if far too much waits for its disk. It then takes no events and fires
+            // no timers. Reliable links still resend.
             let takes_inputs = !self.backlog.stalls_node();
             let resend = self.reliable.as_ref().and_then(ReliableLinks::deadline);
             let expiry = self.timers.next().filter(|_| takes_inputs);
@@ -260,6 +271,8 @@ impl MachineHost {
                 let up = session.is_some();
                 self.step(DynInput::Link { peer, up });
             }
+            // The peer knows this node with another folder. So this node has forgotten its votes,
+            // and must exit.
             HostEvent::FolderLost { peer } => {
                 let can_be_replaced = self.peers.can_add_nodes();
                 return Err(lost_folder_error(self.node, peer, can_be_replaced));
@@ -339,6 +352,7 @@ impl MachineHost {
     }
 
     fn step(&mut self, input: DynInput) {
+        // If such an input makes a leader step down, the cause is that its peers were silent.
         let is_silence = matches!(input, DynInput::Timer(_) | DynInput::Link { .. });
         let (clock, recorder) = (self.clock.read(), &self.recorder);
         (self.choices).answer(|choices| self.machine.step(clock, input, recorder, choices));

@@ -13,7 +13,8 @@ const BYTES_MAX: u64 = 16 << 20;
 /// The cost of a persist apart from its records: its boxes, and the outputs that wait for it.
 const PERSIST_BYTES: u64 = 256;
 
-/// The size of the persists that no frame has taken yet.
+/// The size of the *persists* (requests to write records) that have not yet been handed to the
+/// disk.
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     bytes: u64,

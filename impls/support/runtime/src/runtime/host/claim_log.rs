@@ -1,6 +1,6 @@
 //! Logs a state machine's *claims*, such as votes and terms, at the moment they become binding:
-//! when a message is sent, or a frame is durable. The harness compares claims across nodes and
-//! restarts.
+//! when a message is sent, or a *frame* (a batch of records for the journal) is durable. The
+//! harness compares claims across nodes and restarts.
 
 use std::fmt::Display;
 
@@ -14,6 +14,8 @@ use crate::untyped::{AnyValue, BoxValue, DynMachine, ServiceType};
 const LINES_MAX: u32 = 20_000;
 
 pub(super) struct ClaimLog {
+    /// The protocol that this node serves, with its functions that find claims in messages and
+    /// records.
     served: &'static ServiceType,
     lines_left: u32,
     applied: u64,
@@ -75,6 +77,7 @@ impl ClaimLog {
         }
         let view = machine.view();
         // Log the epoch once after the start and after each promise, and again whenever it falls.
+        // The harness looks only for an epoch below a promised one, so a rise needs no line.
         if self.current.is_none_or(|it| view.epoch < it) {
             self.current = Some(view.epoch);
             self.log(&TermLine {

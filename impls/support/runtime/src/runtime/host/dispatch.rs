@@ -1,5 +1,9 @@
 //! Dispatches the outputs that leave a node: records them in the trace, delivers them, and counts
 //! them towards a requested crash.
+//!
+//! The *gate* holds outputs until earlier writes to disk are durable. An output is *early* if it
+//! leaves before that. `self.crash` is the place where a harness has asked the node to crash, and
+//! `self.crashing` is set once the node has reached it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +54,8 @@ pub(super) struct PendingCrash {
 }
 
 impl MachineHost {
-    /// Sends all outputs that the gate releases, and answers the status requests that are due.
+    /// Sends all outputs that the gate releases. Then answers each client's request for the node's
+    /// status whose earlier outputs have all left.
     pub(super) fn flush_outputs(&mut self) -> Result<(), NodeError> {
         loop {
             // Update the peers first: the step that adds a node also sends the first message to it.
@@ -93,6 +98,7 @@ impl MachineHost {
     }
 
     fn dispatch(&mut self, output: Outgoing, early: bool) {
+        // A node that a harness scripts gives its outputs to the harness, instead of sending them.
         if self.capture(&output) {
             return;
         }
@@ -140,7 +146,8 @@ impl MachineHost {
         true
     }
 
-    /// Returns whether a frame has a record of the kind that counts towards the requested crash.
+    /// Returns whether a frame of the journal (a batch of writes) has a record of the kind that
+    /// counts towards the requested crash.
     pub(super) fn is_of_kind(&self, frame: &[BoxValue]) -> bool {
         let records = frame.iter();
         let mut records = records.flat_map(|persist| (self.served.kind.records_of)(&**persist));

@@ -2,6 +2,10 @@
 //! model checker. Each input is an *order*. The node's timers never expire by themselves, nothing
 //! reaches its disk before the harness says so, and its messages go to the harness instead of its
 //! peers. Everything else works as usual.
+//!
+//! A *persist* is a request to write records, and a *frame* is a batch of persists that is synced
+//! together. The *gate* holds persists, and the outputs that wait for them. A *free choice* is a
+//! node's pick among a few cases, such as a vote; an order gives the cases to take.
 
 use std::io::{self, BufRead, Write};
 
@@ -18,8 +22,8 @@ use crate::untyped::{DynDurable, DynInput};
 /// One line from the harness.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScriptedInput {
-    /// The event that happens to the node. Persists that must be complete after it are completed
-    /// one by one.
+    /// The event that happens to the node. Afterwards, persists are completed one by one, until
+    /// only `turn.pending` are left.
     pub turn: Transition,
     /// The message that arrives, if one does.
     pub message: Vec<u8>,

@@ -20,7 +20,8 @@ pub(in crate::runtime) struct Checkpoint {
     /// The files that the checkpoint replaces.
     pub(super) closed: FolderListing,
     pub(super) generation: u64,
-    /// The number of the first frame after the checkpoint.
+    /// The sequence number of the first *frame* (batch of records in the journal) after the
+    /// checkpoint.
     pub(super) sequence: u64,
 }
 
@@ -38,6 +39,8 @@ impl Checkpoint {
 
         let name = file_name(CHECKPOINT, self.generation);
         let encode = || check_size(&folder.path(&name), memory.durable().write(Vec::new()));
+        // Bulk data is kept in a file of its own, where it may be damaged. That file is new, so the
+        // data begins at position 0.
         let (durable, bulk) = write_bulk(0, encode);
         drop(memory);
         let mut bytes = folder.preamble(CHECKPOINT, sequence);

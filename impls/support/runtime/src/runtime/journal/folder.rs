@@ -1,4 +1,7 @@
 //! A node's data folder: its owner, its lock, and atomic replacement of files.
+//!
+//! Each file is a series of *frames*: pieces of data with a checksum and a sequence number. The
+//! first frame is the *preamble*, and has the sequence number 0.
 
 use std::io::{self, ErrorKind};
 use std::path::{self, Path, PathBuf};
@@ -16,8 +19,9 @@ use crate::untyped::{self, MachineType};
 
 /// The version of the file formats. Later versions are refused.
 ///
-/// In layout 1, a checkpoint had the number of the only journal after it, and no snapshot was a
-/// recipe. That is a special case of layout 2, and is read in the same way.
+/// In layout 1, a checkpoint's name had the same number as the only journal after it. Also, every
+/// snapshot was written in full, and never as a *recipe* that says how to compute it from the log.
+/// That is a special case of layout 2, and is read in the same way.
 const LAYOUT: u32 = 2;
 
 /// The size of the pieces in which a long file is synced. A single large sync would hold up the
@@ -29,7 +33,7 @@ const MAGIC: [u8; 8] = *b"TRIBUNAL";
 /// The owner of a data folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
-    /// The machine's name.
+    /// The name of the node's state machine, such as `raft`.
     pub machine: String,
     /// The version of its records.
     pub format: u32,
@@ -69,6 +73,7 @@ pub(in crate::runtime) struct DataFolder {
     identity: Identity,
     /// The parent folders in which this start created a folder on the way to this one.
     created_in: Vec<PathBuf>,
+    /// The seeded bug of the runtime, if any.
     mutant: Option<Mutant>,
     /// The lock on the folder. The mutex is only there to let threads share the folder.
     _lock: Mutex<FolderLock>,
@@ -157,7 +162,9 @@ impl DataFolder {
         })
     }
 
-    /// Encodes the preamble with which every file begins: its kind, its owner, and a number.
+    /// Encodes the preamble with which every file begins: its kind, its owner, and a number. The
+    /// number is the sequence number of the next frame. The file `incarnation` has no further
+    /// frame, and uses the number to count the node's starts.
     pub(super) fn preamble(&self, kind: &str, number: u64) -> Vec<u8> {
         let payload = postcard::to_allocvec(&(kind, &self.identity, number));
         let frame = frames::encode(0, &payload.expect("a preamble is plain data"));
@@ -204,6 +211,7 @@ impl DataFolder {
         value: &impl Serialize,
     ) -> Result<(), JournalError> {
         let payload = postcard::to_allocvec(value).expect("it is plain data");
+        // The file's only frame has the sequence number 1, which the preamble announces.
         self.replace(
             name,
             &[self.preamble(name, 1), frames::encode(1, &payload)].concat(),
@@ -226,8 +234,9 @@ impl DataFolder {
     /// Makes the names of the folder and of all folders above it durable. An earlier start may have
     /// created them, but ended before it synced them.
     ///
-    /// If this start created nothing in a folder above, the sync may fail for lack of permission:
-    /// then an earlier start cannot have created anything there either.
+    /// The sync of a folder above may fail because the node may not write there. Then no earlier
+    /// start can have created anything there, so the failure is ignored, unless this start has
+    /// created something there.
     pub(super) fn sync_above(&self) -> Result<(), JournalError> {
         for folder in self.path.ancestors().skip(1) {
             if let Err(error) = self.disk.sync_folder(folder)

@@ -1,4 +1,8 @@
-//! An open journal, without the types of its machine.
+//! An open journal, without the types of its state machine.
+//!
+//! A *frame* is a batch of records that is synced together; frames are numbered from 1. A
+//! *checkpoint* holds the state that all earlier files have built, and replaces them. *Bulk data*
+//! is kept in a side file, where it may be damaged. A *mutant* is a seeded bug of the runtime.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -53,6 +57,8 @@ impl DynJournal {
                 let gone = "the node was started before, but its journal is missing";
                 return Err(JournalError::damaged(path, 0, gone));
             }
+            // The file has only its header (the preamble), which says that the first frame is
+            // number 1.
             folder.replace(&file_name(JOURNAL, 0), &folder.preamble(JOURNAL, 1))?;
             listing = FolderListing::list(&folder, path)?;
         }
@@ -88,6 +94,8 @@ impl DynJournal {
             file,
             path,
             bytes: scan.journals_length,
+            // Let the journal grow at least as long as the checkpoint, so that a large state is not
+            // rewritten after every few records.
             bytes_max: Some(settings.checkpoint_bytes.max(scan.checkpoint_length)),
             settings,
             recovery: Recovery {
@@ -125,6 +133,8 @@ impl DynJournal {
         }
         let incarnation = self.recovery.incarnation;
         if incarnation == 1 {
+            // The first start may have created the data folder and those above it, so sync their
+            // names.
             self.folder.sync_above()?;
         }
         let bytes = self.folder.preamble(INCARNATION, incarnation);
@@ -140,6 +150,8 @@ impl DynJournal {
             let bytes = persists.iter().fold(length, |bytes, it| it.write(bytes?));
             check_size(&self.path, bytes)
         };
+        // While `write` runs, each `Bulk` value puts its bytes into a thread-local buffer, which
+        // `write_bulk` returns.
         let (payload, bulk) = write_bulk(self.side_file.length, write);
         let payload = payload?;
         // The bulk data must be durable before the frame that refers to it.

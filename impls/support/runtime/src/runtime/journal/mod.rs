@@ -13,6 +13,10 @@
 //! A frame contains the persists of one group commit, in order, under one checksum and one sequence
 //! number. A frame is atomic, so a crash keeps a prefix of the persists, each complete.
 //!
+//! A node refuses to start with a damaged journal. So data that a protocol can repair from other
+//! nodes is kept apart, in the `bulk` files. The ids in `folders` let peers notice that a node has
+//! lost its data folder.
+//!
 //! A journal that exceeds its size is closed, and followed by an empty one. Another thread then
 //! folds the closed files into a checkpoint, which gets the number in between, while writes go on.
 //! Both are written under temporary names and renamed. Only then are the closed files deleted. So a
@@ -151,6 +155,7 @@ fn file_name(kind: &str, generation: u64) -> String {
 /// An open journal of machine `M`.
 pub struct Journal<M: Machine> {
     log: DynJournal,
+    /// The state that the records have built, kept in memory.
     memory: Box<dyn DynDurable>,
     machine: PhantomData<M>,
 }

@@ -1,4 +1,8 @@
 //! Reads a data folder without changing it: at a start, and for a checkpoint.
+//!
+//! A *frame* is a batch of records with a checksum and a sequence number. A *generation* is the
+//! number in a file's name. *Bulk data* is kept in a side file, where it may be damaged. The
+//! *incarnation* counts the node's starts. *Layout 1* is the file format of earlier releases.
 
 use std::path::Path;
 
@@ -30,6 +34,8 @@ pub(super) struct JournalEnd {
     /// The position at which the journal's complete frames end.
     pub(super) end: u64,
     pub(super) torn_bytes: u64,
+    /// The bytes of the last complete frame. A start writes them again, in case their sync had
+    /// failed.
     pub(super) last_frame: Vec<u8>,
     pub(super) bulk_length: u64,
 }
@@ -54,6 +60,8 @@ pub(super) fn read_folder(
 
     let journals = listing.current_journals();
     let Some(&last) = journals.last() else {
+        // Name the journal that should follow. Only in layout 1 does it share the checkpoint's
+        // number.
         let path = folder.path(&file_name(JOURNAL, first + 1));
         return Err(JournalError::damaged(
             &path,
@@ -93,9 +101,11 @@ fn read_checkpoint(
     scan: &mut FolderScan,
 ) -> Result<u64, JournalError> {
     let file = folder.read_checked(CHECKPOINT, &file_name(CHECKPOINT, generation))?;
+    // This fails if the content is in an unknown format.
     let known = memory.read_durable(file.only_frame()?);
     known.map_err(|error| undecodable(&file.path, file.start, &error))?;
 
+    // The number in a checkpoint's header is the sequence number of the next frame.
     scan.sequence = file.number;
     scan.checkpoint_length = file.bytes.len() as u64 + bulk_position();
     Ok(bulk_position())

@@ -297,6 +297,7 @@ impl<T: Clone + std::fmt::Debug + Send + 'static> Disk for Handle<T> {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let rename = |state: &mut State| {
+            // The journal renames files only within one folder.
             let inode = state.find(from)?;
             let (_, from) = state.place(from)?;
             let (folder, to) = state.place(to)?;

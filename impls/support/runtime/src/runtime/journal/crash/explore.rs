@@ -23,7 +23,7 @@ use tribunal_machine::NodeId;
 /// The data folder. Its path is deep enough that the folders above it must be created too.
 const DATA: &str = "/srv/nodes/n1";
 
-/// One persist.
+/// One *persist*: a list of records that must reach the disk together or not at all.
 type Persist = Vec<Record>;
 
 /// One step of a script.
@@ -39,7 +39,8 @@ pub(super) enum Step {
     Restart,
 }
 
-/// The promises that a node has made to others up to some moment.
+/// The promises that a node has made to others up to some moment. Variables of this type are named
+/// `said`, and `disk.say` records them with the disk's current moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Exposure {
     /// Every persist that was handed to the journal, oldest first.
@@ -108,6 +109,7 @@ impl Explorer {
     pub(super) fn crashes(&mut self, script: &[Step]) -> Result<ExploredCounts, Broken> {
         let disk = self.perform(script, None)?;
         for moment in disk.moments() {
+            // With a depth of 2, the recovery from each crash is crashed too.
             self.crash(&moment.state, &moment.said, 2)?;
         }
         Ok(self.looked)
@@ -265,6 +267,8 @@ impl Explorer {
             return Ok(());
         }
         self.looked.recoveries += 1;
+        // A failed sync of a folder makes the file system read-only, and a kill does not reset
+        // that.
         if state.is_read_only() {
             // The node cannot start, so it makes no promises.
             return Ok(());

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use super::content::{File, Folder, Inode, SECTOR};
 use super::disk::State;
 
-/// The maximum number of images. More mean that the script is too large.
+/// The maximum number of images. More mean that the test's script of writes is too large.
 const IMAGES_MAX: usize = 1 << 14;
 
 /// Returns each image that a power loss may leave of `state`, once. The order is deterministic, so

@@ -1,5 +1,5 @@
 //! Tests the journal on a simulated disk that loses unsynced data: every crash of small scripts,
-//! and random crashes of longer ones.
+//! and random crashes of longer ones. A *script* is a list of commits, checkpoints and restarts.
 //!
 //! | file | holds |
 //! |---|---|
@@ -34,6 +34,7 @@ fn long(first: u64) -> Vec<Record> {
 
 /// Checks that the journal keeps its guarantees after every crash of the script.
 fn assert_every_crash_recovers(script: &[Step]) {
+    // `None` selects the journal without a seeded bug. `looked` counts the explored crashes.
     let looked = Explorer::of(None).crashes(script);
     let looked = looked.unwrap_or_else(|broken| panic!("{}", broken.0));
     println!("{looked:?}");

@@ -57,6 +57,7 @@ fn persist(random: &mut ChaCha8Rng) -> Vec<Record> {
 fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let explorer = Explorer::of(mutant);
+    // `said` holds the node's promises so far: the writes that must survive, and its incarnation.
     let (mut state, mut said) = (State::empty(), Exposure::default());
     for start in 0..STARTS {
         let disk = Simulated::new(state, said.clone());
@@ -76,6 +77,8 @@ fn live(seed: u64, mutant: Option<Mutant>) -> Result<(), String> {
         let moments = disk.moments();
         let moment = &moments[random.random_range(0..moments.len())];
         said = moment.said.clone();
+        // After a kill, a read-only file system would stay so, and the node could never start
+        // again.
         let kill = random.random_range(0..3) == 0 && !moment.state.is_read_only();
         state = match kill {
             true => moment.state.clone(),
