@@ -95,6 +95,8 @@ settings! {
             "number of committed entries that such a compaction leaves in the log";
         COUNT_SILENCE = "count-silence", 0 in 0..=1:
             "a leader counts unanswered heartbeats, and refuses changes that need a silent node, 0 or 1";
+        ADDRESSES = "addresses", 2 in 1..=2:
+            "number of addresses with which a spare can be added; the second is a typing error";
     ], LIMIT;
 }
 
@@ -154,7 +156,8 @@ impl<A: Scope> RaftModel<A> {
             let about = format!("add {node} as a learner at {address}");
             (Request::add_learner_at(node, address), about)
         };
-        addresses::addresses_of(node).map(addition).into()
+        let offered = &addresses::addresses_of(node)[..self.setting(&ADDRESSES).into()];
+        offered.iter().copied().map(addition).collect()
     }
 
     /// The voters of the first membership.

@@ -2,7 +2,8 @@
 //! names the prefix that a search starts from, and `finds` says which mistakes it finds.
 
 use super::{
-    BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS, SPARES,
+    ADDRESSES, BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS,
+    SPARES,
 };
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
 use tribunal_search::system::ModelSystem as _;
@@ -41,6 +42,8 @@ pub(super) fn whole() -> Vec<Profile> {
     let pieces = set(set(set(pieces, &SPARES, 1), &CHUNK, 1), &SESSIONS, 2);
     // One append must hold a leader's first entry, and the address and the addition of a learner.
     let pieces = set(pieces, &BATCH, 3);
+    // A second address would multiply the states, and `joining` already tries it.
+    let pieces = set(pieces, &ADDRESSES, 1);
     let late_snapshot = asks(4, 1)
         .with(Limit::Crashes, 1)
         .with(Limit::Compactions, 1);
