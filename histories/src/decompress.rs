@@ -90,7 +90,7 @@ fn unpack(mut bytes: ByteStream, depth: usize) -> io::Result<ByteStream> {
         return Err(io::Error::other(format!("it {what}")));
     }
     let is_gzip = prefix.starts_with(b"\x1f\x8b");
-    let utf_16 = is_utf_16(&prefix);
+    let utf_16 = utf_16_is_little_endian(&prefix);
     let whole = Cursor::new(prefix).chain(bytes);
     match utf_16 {
         _ if is_gzip && depth < DEPTH_MAX => {
@@ -181,7 +181,7 @@ pub(crate) fn read_chunks(mut next: impl FnMut() -> io::Result<Option<Vec<u8>>>)
 
 /// Detects UTF-16 by its byte order mark, or by the zero bytes of ASCII text. Returns true for
 /// little-endian, false for big-endian, and `None` for other encodings.
-fn is_utf_16(prefix: &[u8]) -> Option<bool> {
+fn utf_16_is_little_endian(prefix: &[u8]) -> Option<bool> {
     match prefix {
         [0xff, 0xfe, ..] | [1..=255, 0, 1..=255, 0, ..] => Some(true),
         [0xfe, 0xff, ..] | [0, 1..=255, 0, 1..=255, ..] => Some(false),

@@ -89,11 +89,11 @@ pub(super) fn has_property(history: &History, property: Property, k: usize) -> b
 
 fn satisfies(ops: &[ModelOp], property: Property) -> bool {
     match property {
-        Property::Sequential => {
-            any_order(ops, &|one, other| is_session(one, other), &mut |order| {
-                max_staleness(order) == Some(1)
-            })
-        }
+        Property::Sequential => any_order(
+            ops,
+            &|one, other| precedes_in_session(one, other),
+            &mut |order| max_staleness(order) == Some(1),
+        ),
         Property::PerKeySequential => {
             let keys: std::collections::BTreeSet<_> = ops.iter().map(|op| &op.key).collect();
             keys.into_iter().all(|key| {
@@ -125,7 +125,7 @@ fn split_cas(ops: &[ModelOp]) -> Vec<ModelOp> {
 }
 
 /// Returns whether `one` precedes `other` in the same session.
-fn is_session(one: &ModelOp, other: &ModelOp) -> bool {
+fn precedes_in_session(one: &ModelOp, other: &ModelOp) -> bool {
     one.session == other.session && one.invoked < other.invoked
 }
 
@@ -245,7 +245,8 @@ fn has_guarantee(ops: &[ModelOp], guarantee: Property) -> bool {
     let numbered: Vec<u64> = (0..written.len() as u64).collect();
     // All four guarantees keep a session's writes to one key in order. Only monotonic writes also
     // orders those to different keys, which `holds` checks.
-    let is_own = |one: &ModelOp, other: &ModelOp| is_session(one, other) && one.key == other.key;
+    let is_own =
+        |one: &ModelOp, other: &ModelOp| precedes_in_session(one, other) && one.key == other.key;
     any_order(&written, &is_own, &mut |order| {
         let place = |at: &ModelOp| order.iter().position(|it| it.invoked == at.invoked);
         // The position of each write in the order.

@@ -139,7 +139,7 @@ fn print_results(
         // Say how many of the system's seeded bugs this check is known to find. That number applies
         // only to the default searches.
         if request.is_default && answer.verdict == Conclusion::Valid {
-            text.extend(known_bugs::known_mistakes(system, model.host));
+            text.extend(known_bugs::known_bugs_line(system, model.host));
         }
         text.extend(go_on.map(|command| format!("\ngo on:   {command}")));
         match detail {

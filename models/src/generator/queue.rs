@@ -23,7 +23,9 @@ enum Owner {
     Base(usize),
     /// The mixes that widen written searches. Those with atomic disk writes are much smaller, so
     /// they have a separate share from those with staged writes.
-    Written { are_atomic: bool },
+    Written {
+        are_atomic: bool,
+    },
 }
 
 /// A queued mix with its expected states. Cheaper mixes sort first.

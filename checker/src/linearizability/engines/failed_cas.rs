@@ -204,7 +204,7 @@ impl<'a> CasInserter<'a> {
     /// Moves all predecessors that are at the bound to an earlier position.
     fn move_predecessors(&mut self, predecessors: &mut Predecessors) -> Result<(), NoOrder> {
         for &index in &predecessors.over {
-            if self.placed[index].place == predecessors.bound && !self.move_forward(index) {
+            if self.placed[index].place == predecessors.bound && !self.move_earlier(index) {
                 return Err(NoOrder::Undecided);
             }
         }
@@ -243,7 +243,7 @@ impl<'a> CasInserter<'a> {
 
     /// Moves a call that waited for a change to just before it, after an unseen write. Returns
     /// whether that was possible.
-    fn move_forward(&mut self, placed: usize) -> bool {
+    fn move_earlier(&mut self, placed: usize) -> bool {
         let InsertedCall {
             call,
             place,

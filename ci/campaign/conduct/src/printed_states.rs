@@ -41,7 +41,7 @@ struct Printer {
 }
 
 /// The result of one poll: the hash of each node's state, or the reason why it has none.
-type Round = BTreeMap<Node, Result<u64, String>>;
+type Poll = BTreeMap<Node, Result<u64, String>>;
 
 /// Compares the nodes within each service, for a run that [`has_replicas`]. `patience` is how long
 /// different states may stay unchanged.
@@ -63,7 +63,7 @@ pub async fn try_commands(run: &RunState, patience: Duration) -> Result<(), Stri
 
 async fn await_states(
     printers: &[Printer],
-    ask: impl AsyncFn(&[Printer]) -> Round,
+    ask: impl AsyncFn(&[Printer]) -> Poll,
     patience: Duration,
 ) -> Result<(), String> {
     let began = Instant::now();
@@ -104,11 +104,11 @@ fn find_replicas(run: &RunState) -> Vec<Vec<Printer>> {
 /// long.
 async fn await_equal_states(
     printers: &[Printer],
-    ask: impl AsyncFn(&[Printer]) -> Round,
+    ask: impl AsyncFn(&[Printer]) -> Poll,
     patience: Duration,
 ) -> Digests {
     let began = Instant::now();
-    let (mut last, mut changed) = (Round::new(), began);
+    let (mut last, mut changed) = (Poll::new(), began);
     let mut holders = BTreeMap::new();
     loop {
         let asked = Instant::now();
@@ -118,7 +118,7 @@ async fn await_equal_states(
         }
 
         // Compare only the hashes, because the text of an error may differ each time.
-        let hashes = |round: &Round| Vec::from_iter(round.values().map(|it| it.clone().ok()));
+        let hashes = |round: &Poll| Vec::from_iter(round.values().map(|it| it.clone().ok()));
         let is_new = hashes(&round) != hashes(&last);
         if is_new {
             changed = Instant::now();
@@ -146,7 +146,7 @@ async fn await_equal_states(
 /// Returns whether all nodes have printed the same state, in this poll or an earlier one. Earlier
 /// polls count because background changes may fall between the responses of one poll. `holders` has
 /// the nodes that have printed each state.
-fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Round) -> bool {
+fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Poll) -> bool {
     for (node, state) in round {
         if let Ok(hash) = state {
             holders.entry(*hash).or_default().insert(*node);
@@ -155,7 +155,7 @@ fn has_common_state(holders: &mut BTreeMap<u64, BTreeSet<Node>>, round: &Round) 
     holders.values().any(|nodes| nodes.len() == round.len())
 }
 
-async fn ask_all(printers: &[Printer]) -> Round {
+async fn ask_all(printers: &[Printer]) -> Poll {
     let mut tasks = JoinSet::new();
     for printer in printers.iter().cloned() {
         let asking = async move { (printer.node, printer.print_state().await) };
@@ -172,7 +172,7 @@ impl Printer {
 }
 
 /// Blames a node with the rarest state, if two nodes have printed different ones.
-fn judge_still_states(printers: &[Printer], round: &Round, still: Duration) -> Digests {
+fn judge_still_states(printers: &[Printer], round: &Poll, still: Duration) -> Digests {
     let state_of = |printer: &Printer| round[&printer.node].as_ref().ok();
     let count_alike = |one: &&Printer| {
         let alike = printers.iter().filter(|it| state_of(it) == state_of(one));
@@ -195,7 +195,7 @@ fn judge_still_states(printers: &[Printer], round: &Round, still: Duration) -> D
 }
 
 /// Describes the first command that has failed.
-fn describe_failure(round: &Round) -> Option<String> {
+fn describe_failure(round: &Poll) -> Option<String> {
     let mut failures = round.iter().filter_map(|(node, state)| {
         let how = state.as_ref().err()?;
         Some(format!("`digest` of {} {how}", node_name(*node)))
@@ -313,8 +313,8 @@ mod tests {
     async fn a_command_may_fail_only_until_the_patience_is_over() {
         let began = Instant::now();
         let ask = async |_: &[Printer]| match began.elapsed().as_secs() {
-            0..40 => Round::from([(1, Ok(7)), (2, Err("exited with 3".to_owned()))]),
-            _ => Round::from([(1, Ok(7)), (2, Ok(8))]),
+            0..40 => Poll::from([(1, Ok(7)), (2, Err("exited with 3".to_owned()))]),
+            _ => Poll::from([(1, Ok(7)), (2, Ok(8))]),
         };
         let patience = Duration::from_secs(30);
 

@@ -11,7 +11,7 @@ use tribunal_terminal::program;
 
 /// Returns the report's line on how many seeded bugs of a built-in system the default searches
 /// find.
-pub fn known_mistakes(system: &dyn System, host: Granularity) -> Option<String> {
+pub fn known_bugs_line(system: &dyn System, host: Granularity) -> Option<String> {
     let (name, program) = (system.name(), program::name());
     let all = || system.bugs().iter().filter(|bug| is_in_model(bug));
     let (found, all) = (

@@ -115,10 +115,14 @@ impl std::fmt::Display for ErrorLine {
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum StepLine {
-    StepOk { outcomes: Vec<OutcomeLine> },
+    StepOk {
+        outcomes: Vec<OutcomeLine>,
+    },
     /// The model needs the part of the system's response at `path`, such as an id that the system
     /// chose.
-    Ask { path: Vec<Value> },
+    Ask {
+        path: Vec<Value>,
+    },
     Error(ErrorLine),
 }
 
