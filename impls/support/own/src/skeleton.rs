@@ -66,19 +66,24 @@ fn write_crate(
         let file = file.replace("mine", &module);
         let path = folder.join(&file);
         fs::create_dir_all(path.parent().unwrap_or(folder))?;
-        // The templates use `mine` as a placeholder. Replace its uses as a module first, because
-        // module names have underscores instead of hyphens.
-        let text = text
-            .replace("mod mine;", &format!("mod {module};"))
-            .replace("mine::", &format!("{module}::"))
-            .replace("mine.rs", &format!("{module}.rs"))
-            .replace("mine", name)
-            .replace("Mine", &type_name(name))
-            .replace("path = \"TRIBUNAL\"", &library);
+        let text = with_name(text, name).replace("path = \"TRIBUNAL\"", &library);
         fs::write(path, text)?;
         written.push(file);
     }
     Ok(written)
+}
+
+/// Replaces the placeholders `mine` and `Mine` in a template with the protocol's name.
+fn with_name(template: &str, name: &str) -> String {
+    // Replace `mine` only once, because the name may contain it. Then mend its uses as a module,
+    // whose name has underscores instead of hyphens.
+    let module = name.replace('-', "_");
+    template
+        .replace("mine", name)
+        .replace(&format!("mod {name};"), &format!("mod {module};"))
+        .replace(&format!("{name}::"), &format!("{module}::"))
+        .replace(&format!("{name}.rs"), &format!("{module}.rs"))
+        .replace("Mine", &type_name(name))
 }
 
 /// Converts a name to a type name: `token-ring` becomes `TokenRing`.
@@ -100,5 +105,14 @@ mod tests {
     fn a_name_is_one_of_a_type() {
         assert_eq!(type_name("token-ring"), "TokenRing");
         assert_eq!(type_name("mine"), "Mine");
+    }
+
+    #[test]
+    fn a_name_may_contain_the_placeholder() {
+        let template = "mine.rs: mod mine; mine::Mine; check mine";
+        assert_eq!(
+            with_name(template, "gold-miner"),
+            "gold_miner.rs: mod gold_miner; gold_miner::GoldMiner; check gold-miner"
+        );
     }
 }
