@@ -14,9 +14,10 @@
 //! 4..5   add 7 -> true
 //! ```
 //!
-//! This finds an order if there is one. By induction over time, no valid order has flipped the bit
-//! fewer times, and each has used at least as many of the operations that had begun. So the
-//! operations that it needs are still available.
+//! The sweep finds an order if there is one. Compare it with any valid order, by induction over
+//! time. The sweep flips only when it must, so the valid order has flipped the bit at least as
+//! often. That order has thus used up at least as many of the adds, and of the removes, that have
+//! begun. So whenever it still has an operation for a flip that is needed, the sweep has one too.
 //!
 //! Abdulla et al., "Efficient Linearizability Monitoring", PLDI 2025, decide sets with another
 //! algorithm, in linear time.
@@ -156,7 +157,8 @@ struct ElementBit {
     optional: [Vec<u32>; 2],
     /// The operations that must see the bit before they end.
     sights: [Vec<u32>; 2],
-    /// The operations that explain the current state by themselves, for a counterexample.
+    /// The operations that explain the current state by themselves, for a counterexample: the flips
+    /// since the list was last trimmed, and the operations that forced them.
     reason: Vec<u32>,
 }
 
@@ -220,8 +222,11 @@ impl<'a> SetSweep<'a> {
 
         let this = &mut self.elements[element];
         match role {
+            // This operation forced a flip. A counterexample without it could leave that flip out.
             BitOp::See(_) if is_forced => this.reason.push(operation),
             BitOp::See(_) => {}
+            // The flip is in `reason` already. Now that it has ended, it may explain the state by
+            // itself.
             BitOp::Flip(_) => this.trim_reason(self.intervals),
         }
         Ok(())
@@ -265,6 +270,9 @@ impl ElementBit {
             None
         };
 
+        // An add with an unknown outcome need not have taken effect. By itself, it does not explain
+        // a present element, so the operations that forced it must stay. An absent element is the
+        // initial state, which needs no operation.
         let is_completed = |flip: u32| intervals[flip as usize].completed.is_some();
         if last.is_none_or(is_completed) {
             self.reason.clear();
@@ -311,5 +319,7 @@ mod tests {
         blames_what_has_no_order: true,
     };
 
+    // Defines the tests against brute force and on long histories. The long ones have no unknown
+    // outcomes, and then one in 100.
     tried!(CASE; [0, 100]);
 }

@@ -4,9 +4,10 @@
 //! A *script* holds the steps of one scenario, and a *playlist* is the list of a run's scripts. A
 //! *suspect* is a script that may have caused the failure.
 //!
-//! The likeliest suspect gets 20 rounds: more if they take less than 20 s, and fewer if they take more
-//! than 2 minutes. Up to two other suspects follow. A second run then plays all scenarios of the failed
-//! run on new nodes, for about a minute.
+//! The likeliest suspect gets 20 rounds: more if they take less than 20 s, and fewer if they take
+//! more than 2 minutes. Up to two other suspects follow. A second run then plays all scenarios of
+//! the failed run on new nodes. If all of them are optional and can be repeated, it repeats them
+//! for about a minute.
 
 use std::time::Duration;
 
@@ -35,7 +36,8 @@ const ROUNDS_MIN: u32 = 3;
 const WHOLE_LIST_TIME: Duration = Duration::from_secs(60);
 const PASSES_MAX: u32 = 10;
 
-/// The most repetitions of a run on new nodes, for failures where more rounds do not help.
+/// The number of runs on new nodes, for failures where more rounds do not help. A whole run is
+/// repeated less often if it is slow.
 const WHOLE_RUNS_MAX: usize = 5;
 
 pub fn plan_runs(plan: &Plan, failure: &SavedReport) -> anyhow::Result<Vec<Plan>> {

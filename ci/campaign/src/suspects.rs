@@ -1,9 +1,18 @@
 //! Finds the scripts of a failed run, and the *suspects* among them that may have caused the
 //! failure. `replay` and `shrink` try the suspects first.
 //!
-//! A *script* holds the steps of one scenario. A round *counts* if it *meets its waits*: no `await`
-//! step runs out of time. A round of an *optional* script need not count. A *fresh* script has new
-//! nodes for each round.
+//! A *script* holds the steps of one scenario. A run gets its faults either from a *playlist*,
+//! which is a list of scripts, or from a *schedule*, which gives each fault a time. This module
+//! turns both into scripts.
+//!
+//! A round *counts* if it *meets its waits*: no `await` step runs out of time. Otherwise it
+//! *misses* a wait. A *required* script is played again after a miss, and the verdict depends on
+//! its rounds. A miss in an *optional* script has neither effect. A single wait or fault can be
+//! optional too: the round then counts without it. A *fresh* script has new nodes for each round.
+//!
+//! The scripts must fail while the bug exists, and pass once it is fixed. So a suspect is required,
+//! lest a run pass without testing anything. But its steps become optional if the failure did not
+//! need them, or if a fixed system may never complete them.
 
 use std::time::Duration;
 
@@ -25,8 +34,9 @@ pub const SUSPECTS_MAX: usize = 3;
 /// The time for the calm before a round and the check after it, on a small system.
 pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 
-/// The time that a suspect's fault waits for a rare call, such as that of a snapshot. An ordinary
-/// run waits a few seconds and goes on, but a replay proves nothing without this fault.
+/// The time that a suspect's fault waits for a rare file operation, such as the creation of a
+/// snapshot. An ordinary run waits a few seconds and goes on, but a replay proves nothing without
+/// this fault.
 const RARE_CALL_WITHIN: Duration = Duration::from_secs(20);
 
 /// The time for the final reads, the stop and the check of a small cluster.
@@ -36,15 +46,18 @@ const END_OF_RUN: Duration = Duration::from_secs(2);
 const USUAL_WAIT_MS: u64 = 2000;
 
 pub struct FailedScripts {
+    /// The scripts that repeat the whole run.
     pub all: Vec<Script>,
     /// The suspects, the likeliest first.
     pub suspects: Vec<Suspect>,
 }
 
 pub struct Suspect {
-    /// The script, reduced to one round that must count.
+    /// The script, reduced to one round. It is required, unless it cannot be repeated.
     pub script: Script,
+    /// The estimated time of one round, with the calm before it and the check after it.
     pub round_time: Duration,
+    /// The start of the suspected round or fault in the failed run's history.
     pub began_ms: u64,
 }
 
@@ -59,10 +72,10 @@ impl FailedScripts {
             None => FailedScripts::of_schedule(plan, report)?,
         };
 
-        // Replace randomly chosen nodes with their roles, unless the system has services. Users
-        // mean the nodes that they name, and so do the scripts that a soak aims at one node. Those
-        // nodes stay.
         for suspect in &mut found.suspects {
+            // Another node may lead in the next run, so replace nodes that a seed chose with their
+            // roles. Nodes that a user or a soak chose on purpose keep their names. So do the nodes
+            // of a system with several services (a `stack`).
             if suspect.script.has_drawn_nodes && plan.system.info.stack().is_none() {
                 suspect.cast_in_roles(plan, report);
             }
@@ -120,15 +133,19 @@ impl FailedScripts {
                 continue;
             };
 
-            // Once the bug is fixed, the system can still meet the waits that it has met in this
-            // run. So the likeliest script must meet them.
+            // A script that has met its waits in this run can also meet them after a fix. If it is
+            // the likeliest suspect, require it in `all` too, so that a repetition of the whole run
+            // cannot pass without it.
             let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
             if own_rounds.any(RoundReport::is_met) {
-                // The first suspect stops being optional. Later ones stay as they are.
                 found.all[round.script - 1].is_optional &= !found.suspects.is_empty();
             } else if script.is_optional && !script.is_fresh {
-                // If the violation is an outage, or cut the round short, a promised failover may be
-                // what went wrong. Its wait must then stay.
+                // No round of this script counted, and none had to. The suspect will be required,
+                // so drop or relax the steps that it may never complete.
+                //
+                // The exception is a failover that the contract promises. If the violation is an
+                // outage, or ended the round early, that failover may be what went wrong. Its wait
+                // then stays.
                 accept_miss(
                     &mut script,
                     round,
@@ -139,6 +156,8 @@ impl FailedScripts {
 
             let mut time = usual_time(round);
             if script.is_fresh {
+                // Each fresh round is a run of its own, so add the time before and after the round.
+                // `from_ms` counts from the start of that run's history.
                 time += Duration::from_millis(round.from_ms) + END_OF_RUN;
             }
             found.add(script, time, round.from_ms);
@@ -166,8 +185,9 @@ impl FailedScripts {
             all: scripts.clone(),
             suspects: Vec::new(),
         };
-        // In a paced run, each fault waits until the system works again, as a script does.
-        // Otherwise the faults keep their times, so the whole schedule becomes one script.
+        // In a *paced* run, each fault waits until the system works again. A list of scripts does
+        // the same, so the parts can stay separate. Otherwise the faults keep their times, so the
+        // whole schedule becomes one script.
         if !plan.is_paced() {
             let mut whole = with_trigger_limit(script_of(&faults, Duration::ZERO), plan, load);
             whole.steps.push(Step::Sleep(load));
@@ -178,6 +198,8 @@ impl FailedScripts {
         let last = schedule.last.filter(|_| is_outage(report));
         found.all.extend(last.as_ref().map(minority_down));
 
+        // The report ranks the faults around the violation. A fault's id is its position in the
+        // schedule. A fault that is in no part is taken to be the `last` fault.
         for fault in report.circumstances().iter().flat_map(|it| &it.faults) {
             let id = fault.id.unwrap_or(u64::MAX) as usize;
             let script = match parts.iter().position(|part| part.contains(&id)) {
@@ -192,6 +214,7 @@ impl FailedScripts {
         Ok(found)
     }
 
+    /// Adds a suspect, unless the list is full or has one with the same steps.
     fn add(&mut self, script: Script, time: Duration, began_ms: u64) {
         let mut known = self.suspects.iter();
         if known.len() < SUSPECTS_MAX && known.all(|it| it.script.steps != script.steps) {
@@ -229,14 +252,18 @@ impl Suspect {
 pub fn usual_time(round: &RoundReport) -> Duration {
     let last_began = round.steps.iter().filter_map(|it| it.from_ms).max();
     let mut until_ms = round.until_ms;
+    // The last step that began was not completed. Count a usual wait in place of its real time.
     if let Some(began) = last_began.filter(|_| !round.is_met()) {
         until_ms = began + USUAL_WAIT_MS;
     }
     Duration::from_millis(until_ms.saturating_sub(round.from_ms))
 }
 
+/// Gives more time to each required fault whose trigger point (`after`) is a rare file operation.
 fn wait_longer_for_rare_calls(script: &mut Script) {
     for fault in script.steps.iter_mut().filter_map(Step::fault_mut) {
+        // An operation counts as rare if the fault has `--or-rarest` (`can_change_file`), or if it
+        // creates, renames or deletes a file (`changes_names`).
         let is_rare = fault.can_change_file || fault.after.is_some_and(|it| it.changes_names());
         if is_rare && !fault.order.is_optional {
             fault.within = fault.within.max(Some(RARE_CALL_WITHIN));
@@ -262,13 +289,14 @@ fn accept_unread_clocks(script: &mut Script) {
     }
 }
 
+/// Returns whether the first violation is one of liveness: the system did not serve.
 fn is_outage(report: &SavedReport) -> bool {
     let first = report.checks_with(Conclusion::Invalid).next();
     first.is_some_and(|it| it.checker.as_deref() == Some(LIVENESS))
 }
 
-/// Removes the faults that the round skipped. The failure did not need them, and a replay may never
-/// have room for them.
+/// Removes the faults that the round skipped, because their nodes were busy or the contract allowed
+/// no further fault. The failure did not need them, and a replay may never be able to inject them.
 fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) {
     let count = script.steps.len();
     let mut reports = round.steps.iter();
@@ -284,9 +312,13 @@ fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) 
 }
 
 /// Cuts off the steps that the round did not complete, or makes them optional. The failure did not
-/// need them, so no later round has to complete them.
+/// need them, so no later round has to complete them. If `needs_failovers`, the waits for other
+/// nodes to take over stay as they are.
 fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
     let begun = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
+    // A round that missed a wait has shown how far the script gets, so drop the later steps. A
+    // round that the end of the load *cut short* might have completed them. It keeps them all, and
+    // its faults stay required.
     if !round.cut_short {
         script.steps.truncate(begun.max(1));
     }
@@ -296,7 +328,8 @@ fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) 
     for step in script.steps.iter_mut().skip(completed) {
         match step {
             Step::Await(wait) if wait.condition.is_takeover() && needs_failovers => {}
-            // The contract promises that the survivors serve, so that wait stays required.
+            // `await survivors` checks the contract's promise that the remaining nodes serve. It
+            // takes no `--optional`, so it is always required. Any other wait becomes optional.
             Step::Await(wait) => wait.is_optional = wait.condition != Condition::Survivors,
             Step::Fault(fault) => fault.order.is_optional |= !round.cut_short,
             _ => {}

@@ -5,7 +5,7 @@
 //! | module | holds |
 //! |---|---|
 //! | [`run`], [`run_screen`], [`run_text`] | the report of a run: as data, on one screen, and with all tables |
-//! | [`counts`], [`note`], [`outages`], [`phase`], [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | the parts of that report |
+//! | [`counts`], [`note`], [`outages`], [`phase`], `rounds`, [`scenarios`], [`tested_program`], [`assertions`], [`stack`] | the parts of that report |
 //! | [`failure`], [`anomaly`] | the kinds of failure, by which results are grouped |
 //! | [`diagnosis`], `wrong_answer` | the anomalies in a refuted history, and a sentence about each |
 //! | [`excerpt`] | the part of a long history that a diagnosis needs |

@@ -132,11 +132,13 @@ impl KeyPool {
     }
 
     /// Returns keys that the pool never chooses, and enough of them to cover this number of nodes.
-    /// Two samples take turns. Otherwise, a second failover would overwrite everything that the
-    /// first may have lost.
+    /// The harness writes to them to see whether the system serves, as after a failover. Two
+    /// samples take turns. Otherwise, the writes after a second failover would overwrite everything
+    /// that the first may have lost.
     pub fn sample(&mut self, nodes: usize) -> Vec<i64> {
         std::mem::swap(&mut self.sample, &mut self.previous_sample);
-        // Two samples take turns, so each has had half of the uses.
+        // Each sample has had half of the uses. The condition holds in two calls in a row, so both
+        // samples are replaced.
         if (self.sample_uses / 2).is_multiple_of(SAMPLE_USES) {
             self.sample = (0..SAMPLE_KEYS_PER_NODE * nodes)
                 .map(|_| self.allocate())
@@ -146,6 +148,7 @@ impl KeyPool {
         self.sample.clone()
     }
 
+    /// Returns whether a slot replaces its keys after only a few operations.
     fn is_early(&self, slot: usize) -> bool {
         slot % 2 == 1
     }
@@ -156,6 +159,8 @@ impl KeyPool {
     fn is_used_up(&self, slot: usize) -> bool {
         let (key, most) = (&self.in_use[slot], self.operations_per_key);
         let most = match self.is_early(slot) {
+            // The limit is `EARLY_OPERATIONS` for the first `EARLY_KEYS` keys. It then grows with
+            // the operations so far, so that the number of keys grows only slowly.
             true => most.min(EARLY_OPERATIONS.max(self.early / EARLY_KEYS)),
             // Lower the limit by 0, 4, 8, 12 or 16 per cent, depending on the key.
             false => most - most / 25 * (key.key as u64 % 5),
@@ -179,7 +184,8 @@ impl KeyPool {
         self.in_use.iter().map(|it| it.key)
     }
 
-    /// Every key that had an operation.
+    /// Returns every key that may have had an operation: all keys so far, except those that are
+    /// still unused in their slots.
     pub fn used(&self) -> impl Iterator<Item = i64> {
         let is_new = |key: &i64| {
             let mut in_use = self.in_use.iter();

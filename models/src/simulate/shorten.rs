@@ -167,7 +167,7 @@ const GROUPS: usize = 4;
 /// on one link. The choice's flag for lost responses plays no part.
 fn group_keys((step, _): &SimChoice) -> [u64; GROUPS] {
     // The numbers 0, 1 and 2 only keep the hashes of the three variants apart. `copy` marks a
-    // duplicate.
+    // duplicate. The numbers 0, 1 and 2 only keep the hashes of the three arms apart.
     let (kind, node, link) = match step {
         ReplayStep::Deliver(envelope, copy) => {
             let link = content_hash(0, &(envelope.from, envelope.to, envelope.kind));

@@ -7,6 +7,11 @@
 //! change nothing, the host is no excuse. All timers of the system have had their limit by then.
 //!
 //! A *look* is one repetition of the reads.
+//!
+//! With the default deadlines, the wait continues for at most as long again, or for 30 s if that is
+//! longer. The violation counts if no response changes while the nodes get another 10 s of
+//! processor and disk time. Time lost to the overload is not part of those 10 s. Every look in them
+//! must take at most a second.
 
 use std::ops::Range;
 use std::time::Duration;

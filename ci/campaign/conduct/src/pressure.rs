@@ -22,8 +22,8 @@ pub async fn apply(
     }
     run.enter_phase(Phase::Pressure);
 
-    // Clients wait for their responses until the timeout. Replacing slow ones would only lengthen
-    // the queues of a busy node.
+    // Normally, another client takes over from one that has waited for `patience`. Here, clients
+    // wait until the timeout, since more clients would only lengthen the queues of a busy node.
     let pace = LoadPace {
         seed: plan.seed,
         rate: f64::INFINITY,
@@ -33,9 +33,10 @@ pub async fn apply(
     let mut workers = Workers::spawn(run, &all, pace);
     tokio::select! {
         () = sleep(load.pressure.0) => {}
-        // After a failure, stop early. The load then ends the run at once. A violation ends only a
-        // run that plays a given list of scripts, a playlist.
+        // Stop early if the user's model or clients have made a mistake. The next phase, the load,
+        // sees that too, and ends the run at once.
         () = run.await_own_failure() => {}
+        // A run with a given list of scripts (a playlist) also ends at its first violation.
         _ = live_check.await_violation(), if plan.faults.playlist.is_some() => {}
     }
 

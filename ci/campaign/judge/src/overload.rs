@@ -4,15 +4,18 @@
 //! Such violations prove nothing if the host did not give the nodes and the harness that time.
 //! Their verdict is then unknown, and their evidence stays. A wrong response is a violation on any
 //! host. So are reads that stayed wrong although the run waited longer to make up for the lost
-//! time, as described below.
+//! time.
 //!
-//! `Check::invalid` asks every violation for the time that it waited, so no checker can bypass this rule.
+//! A `Check` is the result of one checker. `Check::invalid` asks every violation for the time that
+//! it waited, so no checker can bypass this rule.
 //!
-//! Busy processors are no excuse if the run itself used half of all cores. If reads still lack data
-//! at their limit on an overloaded host, the run keeps reading for at most as long again, or for
-//! 30 s if that is longer. The violation counts if no response changes while the nodes get another
-//! 10 s, not counting the time that the host withholds. The nodes must respond within a second
-//! throughout. The 30 s and the 10 s are the defaults.
+//! This module finds the span of time that a violation rests on. `MachineLog::shortage` decides
+//! whether the host was overloaded in that span, and `ExtraTime` in `conduct` extends the waits.
+//!
+//! A run has several waits. After each round of the load, it waits for the system to work again. If
+//! that fails, it records a *breakdown*. After the load, it heals all faults and waits for the
+//! *recovery*. It then waits for the replicas to agree, and for the final reads to be right. The
+//! run's `Course` records the outcome of each wait.
 
 use std::ops::Range;
 use std::time::Instant;
@@ -53,8 +56,9 @@ pub fn excuse(check: &Check, record: &RunRecord) -> Option<Failure> {
     Some(kind.because(format!("{}, but {shortage}; {REMEDY}", check.finding())))
 }
 
-/// Returns a note on a shortage of time during the whole run. It may explain a verdict that no
-/// deadline has caused, and it means that a valid run could find less.
+/// Returns a note if the host was overloaded over the run as a whole, unless a check already says
+/// so. The overload may explain a failure that has no deadline. It also means that a valid run had
+/// fewer chances to find a bug.
 pub fn shortage_note(checks: &[Check], record: &RunRecord) -> Option<String> {
     let mut kinds = checks.iter().filter_map(|check| check.kind.as_ref());
     let is_reported = kinds.any(|kind| {
@@ -87,12 +91,15 @@ fn time_waited(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
     }
 }
 
-/// Returns the time in which the check after a scenario waited in vain for the cluster. The
-/// recovery then gets only the rest of its limit, so most of that deadline has passed during the
-/// load.
+/// Returns the earlier part of the wait behind a failed recovery, if there is one.
+///
+/// If the system did not serve after a round, the run has already waited for it during the load.
+/// The recovery then gets only the rest of its time limit. So an overload during the breakdown
+/// excuses the failed recovery too.
 fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instant>> {
-    // A breakdown records that the system did not work after a round, and how long the run waited.
     let Breakdown { time, .. } = record.course.breakdown.as_ref()?;
+    // `time_waited_with` is the length of the breakdown if the system did not serve, and zero for
+    // any other symptom. Only such a breakdown shortens the recovery.
     if check.kind != Some(FailureKind::NoRecovery)
         || record
             .course
@@ -106,8 +113,9 @@ fn time_waited_in_load(check: &Check, record: &RunRecord) -> Option<Range<Instan
     Some(origin + time.start..origin + time.end)
 }
 
-/// Adds to an anomaly the time that its final reads had to become right. The run's observations
-/// (`course`) show that deadline, and the history does not.
+/// Records in `check.waited` the wait that an anomaly in the history rests on, so that `excuse` can
+/// examine that wait. A read that was only behind when the run gave up looks like lost data. Only
+/// `course` shows that the run gave up; the history does not.
 pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
     let Some(FailureKind::Anomaly(anomaly)) = &check.kind else {
         return;
@@ -116,6 +124,7 @@ pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
     check.waited = match course.digests {
         // More time would not have undone a value that no client wrote, or a repeated job.
         _ if matches!(anomaly, Anomaly::UnexpectedValue | Anomaly::RepeatedJob) => Waited::Never,
+        // The run gave up waiting for the jobs of the workload `jobs` to run.
         _ if let Some(Breakdown {
             symptom: Symptom::StalledJobs,
             time,
@@ -124,9 +133,10 @@ pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
         {
             Waited::Between(time.clone())
         }
-        // The final reads of copies that were still behind are in the history, too.
+        // The replicas still differed when the wait for their agreement ended. The history has the
+        // final reads of those that were behind, which may have caused the anomaly.
         Digests::Disagree(_) => Waited::During(Phase::Agreement),
-        // Stale and eventual reads had `limits.settle` to become right.
+        // Reads that may lag were still behind at their time limit, `limits.settle`.
         _ if course.settlement == Settlement::Stalled => Waited::During(Phase::FinalReads),
         _ => Waited::Never,
     };

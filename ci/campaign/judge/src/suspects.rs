@@ -83,8 +83,8 @@ pub fn find_failed_round(
 
     let proven_ms = leads.map(|it| it.until_ms.max(0) as u64);
     let first_seen_ms = course.violation_seen.map(|at| at.as_millis() as u64);
-    // Take the earlier time, because the phases after the load only confirm a breakdown that has
-    // ended it.
+    // A breakdown is a system that did not work after a round. It ends the load, and later phases
+    // only confirm it. So take the earlier time.
     let at_ms = [proven_ms, final_breakdown_ms(course)];
     let at_ms = at_ms.into_iter().flatten().min();
     let at_ms = at_ms.or(first_seen_ms)?;

@@ -1,5 +1,6 @@
 //! Decides from samples whether the host gave the nodes and the harness enough processor and disk
-//! time. A missed deadline on an overloaded host proves nothing.
+//! time. A missed deadline on an overloaded host proves nothing. Busy processors are no excuse if
+//! the run itself used half of all cores.
 
 use std::fmt;
 use std::ops::Range;

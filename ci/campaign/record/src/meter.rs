@@ -1,4 +1,13 @@
 //! Counts completed operations during a run, for progress lines and the final table.
+//!
+//! An *outage* is a time in which clients tried and no operation succeeded. An `OutageLog` learns
+//! of an operation in these ways:
+//!
+//! - `record_ok`: it succeeded, which ends an outage;
+//! - `record_failure`: it failed, so the outage has lasted until its completion;
+//! - `record_request`: a client tried, but the result says nothing about the cluster;
+//! - `record_wait`: it was open since its invocation, so its client was waiting during all earlier
+//!   gaps between successes since then. This affects only the length of the longest outage.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,9 +35,9 @@ const SLOWEST_US: u64 = 600_000_000;
 /// broken connection, since timeouts are hardly ever set lower.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 
-/// Refusals are usual if more than one in this many requests is refused. A sharded system refuses
-/// more: even if three of four nodes have each key, a quarter of the requests go to a node without
-/// it.
+/// Refusals are usual if more than one in this many requests is refused. A sharded system exceeds
+/// that share: even if three of four nodes have each key, a quarter of the requests go to a node
+/// without it.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -88,7 +97,8 @@ pub struct LoadMeter {
     /// with nodes that stay down until it starts them.
     pub interventions: Vec<Range<Duration>>,
     outages: OutageLog,
-    /// The outages of reads. This field and the next two cover only the load.
+    /// The outages of reads. This field and the next two count only the successes and failures of
+    /// the load.
     pub read_outages: OutageLog,
     pub write_outages: OutageLog,
     pub load_writes: u64,
@@ -99,6 +109,7 @@ pub struct OpSample<'a> {
     pub is_write: bool,
     /// True if a healthy system may refuse the operation.
     pub refusable: bool,
+    /// The phase in which the operation completed.
     pub phase: Phase,
     /// The faults that were active when the operation was invoked.
     pub conditions: &'a [String],
@@ -119,6 +130,7 @@ impl LoadMeter {
     pub fn record(&mut self, sample: &OpSample<'_>) {
         self.all.add(sample.completion);
         self.timeouts += u64::from(sample.is_timeout());
+        // `last_responses` needs to know of the first fault too, so it holds the flag.
         self.last_responses.has_had_fault |= sample.conditions != [NO_FAULT];
         if !self.last_responses.has_had_fault && !sample.refusable && sample.phase <= Phase::Load {
             self.before_faults.add(sample.completion);
@@ -156,8 +168,7 @@ impl LoadMeter {
     /// Updates the outages of the whole cluster.
     fn record_service(&mut self, sample: &OpSample<'_>) {
         let asked = sample.at.saturating_sub(sample.latency);
-        // An operation that hung through an outage can lengthen the longest wait, but opens no
-        // outage.
+        // An operation that hung through an outage can lengthen the longest one, but opens none.
         if sample.phase != Phase::FinalReads {
             self.outages.record_wait(asked);
         }
@@ -172,8 +183,9 @@ impl LoadMeter {
         if sample.phase == Phase::FinalReads {
             return;
         }
-        // Outside the load, a refusal that a healthy system may give only shows that a client
-        // tried.
+        // Outside the load, an unsuccessful operation that a healthy system may refuse only shows
+        // that a client tried. During the load it counts as a failure, since a cluster that refuses
+        // everything does not serve.
         if sample.refusable && sample.phase != Phase::Load {
             self.outages.record_request(asked);
         } else {

@@ -61,8 +61,8 @@ pub struct SmallestPlan {
     /// The plan's number among the kept plans, from 0.
     pub number: usize,
     pub tally: RunTally,
-    /// True if the plan works as a reliable test. Only the first failing plan can be returned
-    /// without being one.
+    /// True if the plan works as a test. The first failing plan counts as one even if it does not
+    /// fail in every run. Only that plan can be returned without being a test.
     pub is_test: bool,
 }
 

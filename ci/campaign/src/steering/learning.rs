@@ -1,12 +1,27 @@
 //! Updates a soak's memory after a run, with the moments that the run showed and the faults that
 //! came at them.
 //!
-//! A *moment* is a kind of file operation or log line at a node. A *lead* is the load and the
-//! faults that preceded it. A *situation* is a lead together with its *targets*, the moments at
-//! which later runs inject faults. The first situation to show a moment *owns* it.
+//! A soak works like a fuzzer. It remembers how it made a node do something new, repeats that, and
+//! injects faults just then. For example, n3 is down for 12 s, and creates a snapshot file on its
+//! return. A later run keeps n3 down again, and kills it as it creates that file.
 //!
-//! A *window* has the moments of one run that followed one lead; `sightings` collects them. An
-//! [`Intent`] says why the soak chose the run.
+//! - A *moment* is a kind of file operation (a *call*) or of log line: here, the creation.
+//! - A *lead* is the load and the faults that preceded a moment at a node: here, the outage.
+//! - A *situation* is a lead with its *targets*, the moments at which later runs inject faults.
+//! - A situation *owns* the targets that it is kept for. `ranking` chooses the next situation by
+//!   the rarity of those moments.
+//! - A *window* has the moments of one run that followed one lead; `sightings` collects them.
+//!
+//! A moment is *new* if no situation owns it and reaches it reliably, and *usual* otherwise. A
+//! *routine* call is one that the load causes without any fault. `add_situations` gives a lead
+//! three kinds of target:
+//!
+//! - its new moments, which it owns;
+//! - the usual calls that came once the node was doing something new, which it does not own;
+//! - routine calls, which it owns if it is the first to show them in its `RoutinePlace`.
+//!
+//! An [`Intent`] says why the soak chose the run. `Intent::Aim` is a *targeted* run, which repeats
+//! a lead and injects faults at its targets.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -59,13 +74,12 @@ fn keep_leads(
     can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     match intent {
-        // Keep no lead of the soak's first runs, or of its runs with much data. The first lead to
-        // show a moment would own it. Under the usual load and settings, a node starts a new
-        // segment of its log by chance during one of many faults. A repetition of that fault would
-        // wait for it in vain.
+        // Keep no lead of the soak's first runs (`Opening`), or of its runs with much data
+        // (`Stretch`). A node there may start a new file of its log by chance, during one of many
+        // faults. That fault would own the moment, and its repetitions would wait for it in vain.
         Intent::Opening | Intent::Stretch => Vec::new(),
-        // Runs that repeat the faults of a failed one would mostly repeat its failure. A blind run
-        // has random faults.
+        // Keep no lead of a failed run with random (`Blind`) or targeted (`Aim`) faults. Its
+        // repetitions would mostly repeat its failure.
         Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
         Intent::Blind | Intent::Aim(_) | Intent::Explore(_) => {
             add_situations(memory, windows, can_repeat)
@@ -74,6 +88,10 @@ fn keep_leads(
 }
 
 /// Counts which faults of a targeted run hit their moments, and which missed them.
+///
+/// There are two tallies. The moment's record counts the faults that really hit it, in any
+/// situation. The situation's target counts the attempts, and the times in a row that the moment
+/// never came.
 fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &MomentLead) {
     let Some(node) = parse_node(&lead.node) else {
         return;
@@ -123,6 +141,8 @@ fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
     fault.fault == FaultKind::Partition && in_place.iter().any(is_earlier_cut)
 }
 
+/// Adds the run's moments to their records. An *occasion* is a window in which a moment came. A
+/// targeted run (`is_repetition`) provokes its moments on purpose, so it adds no occasions.
 fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
     // A node's moments under the plain load recur during every fault, so they count as only one
     // occasion.
@@ -155,8 +175,8 @@ fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
     times.get(times.len() / 2).copied()
 }
 
-/// Keeps each lead that has shown a moment for which no lead is known, as a fuzzer keeps an input with
-/// new coverage.
+/// Keeps each lead that has shown a new moment, and gives it the targets that the module's header
+/// lists. Returns the leads that have shown new calls.
 fn add_situations(
     memory: &mut MomentMemory,
     windows: Vec<LeadSightings>,
@@ -173,13 +193,15 @@ fn add_situations(
         let Some(lead) = window.lead else {
             continue;
         };
+        // `insert` is true for an unknown moment, and makes it known to the later windows.
         let moments = window.moments.into_iter();
         let (new, usual): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| known.insert(it.clone()));
         let has_new_calls = new.iter().any(|(it, _)| it.is_on_file());
         if has_new_calls {
             novel.push(lead.clone());
         }
-        // Under a fault, a lead with new calls gets its usual calls as targets further below.
+        // A lead with a fault and new calls is kept for those calls. It gets its usual calls
+        // further below, without owning them.
         if lead.is_load_alone() || !has_new_calls {
             add_routine_calls(memory, &lead, &usual);
         }
@@ -187,8 +209,12 @@ fn add_situations(
             continue;
         }
 
-        // `lead.first` is a targeted fault in whose recovery the moments came. After it, a usual
-        // call could not be distinguished from the same call before that fault.
+        // `unusual_from` is the time at which the node began to do something new. `precursor` is
+        // the first new file that it created after an outage, with its time.
+        //
+        // `lead.first` is a targeted fault in whose recovery the moments came. Such a lead gets
+        // neither value, and so no usual calls: they could not be distinguished from the same calls
+        // before that fault.
         let (unusual_from, precursor) = match (&lead.first, &lead.outage) {
             (Some(_), _) => (None, None),
             (None, None) => (start_of_unusual(&new), None),
@@ -200,12 +226,12 @@ fn add_situations(
             situation.join_target(MomentTarget::new(moment, true));
         }
 
-        // The call that does the harm may be a usual one in an unusual place, such as the write of
-        // a snapshot that was received. The situation does not own such a moment.
+        // The call that does the harm may be a usual one at an unusual time, such as the write of a
+        // snapshot that was received. The situation does not own such a moment.
         //
-        // A node may also take a snapshot of its own as it starts, so a fault waits for the new
-        // file first. If there is no new file, the fault hits the first call of its kind. That call
-        // is a target only if it came after the unusual activity began.
+        // A fault hits the first matching call, but a node may also write a snapshot of its own as
+        // it starts. So a call that followed the precursor is awaited only after it (`since`). Any
+        // other call is a target only if it never came before `unusual_from`.
         for (moment, sighting) in usual.into_iter().filter(|(it, _)| it.is_on_file()) {
             let mut target = MomentTarget::new(moment, false);
             if let Some((creation, at)) = &precursor
@@ -251,7 +277,8 @@ fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> B
     targets.map(|it| it.moment.clone()).collect()
 }
 
-/// A class of leads within which the same call counts as the same target.
+/// A class of leads that share their routine calls as targets: those with the same node and sizes,
+/// either under the plain load or in the catch-up after a long outage. Other leads have no class.
 #[derive(Clone, Copy, PartialEq)]
 struct RoutinePlace<'a> {
     node: &'a str,

@@ -209,8 +209,8 @@ fn fault_on(
 ) -> Option<ScheduledFault> {
     let mut fault = ScheduledFault::new(kind, at, lasts, Targets::Nodes(vec![node]));
     if kind == FaultKind::Partition {
-        // Reset the connections. Data that was only held would arrive later, and let the node catch
-        // up without any help.
+        // Reset the connections. In an outage, data that was only held would arrive later, and let
+        // the node catch up without any help. `aimed_fault` may choose another cut.
         (fault.shape, fault.cut) = (Some(Shape::IsolateOne), Some(Cut::Reset));
     }
     usual.kinds_for(node).contains(&kind).then_some(fault)

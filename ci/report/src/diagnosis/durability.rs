@@ -17,8 +17,8 @@ pub fn find_lost_writes(history: &History, context: Context<'_>) -> Option<Diagn
     examples::of_findings(&scene, &find_losses(&scene))
 }
 
-/// Returns the keys of the registers that `find_lost_writes` would report. While a run still reads,
-/// they may only be behind.
+/// Returns the keys of the registers that `find_lost_writes` would report. Until the final reads
+/// have ended, those registers may merely be lagging.
 pub fn find_lacking_keys(history: &History) -> BTreeSet<Value> {
     let scene = Scene::new(history, Context::NONE);
     let losses = find_losses(&scene);
@@ -48,7 +48,8 @@ fn find_losses<'a>(scene: &'a Scene<'_>) -> Vec<Finding<'a>> {
     findings
 }
 
-/// Maps each session, key and value to the first operation that read or wrote that value.
+/// Maps each session, key and value to the invocation of the first operation that read or wrote
+/// that value. A successful cas counts for both of its values.
 fn first_seen<'a>(scene: &'a Scene<'_>) -> BTreeMap<(u64, Option<&'a Value>, &'a Value), u64> {
     let mut seen = BTreeMap::new();
     for operation in &scene.operations {

@@ -1,5 +1,10 @@
 //! `tribunal shrink`: reduces the campaign of a failed run. [`search`] chooses the next plan, and
-//! this module runs it. Only the folder of the smallest failing run is kept.
+//! this module runs it. The folder of the smallest failing run is kept, and one for each other
+//! checker that reported a violation.
+//!
+//! A round *meets* its waits if none of its `await` steps runs out of time, and otherwise *misses*
+//! one. A plan is *no test* if its runs can end with the verdict unknown: it might then not pass
+//! even after a fix.
 
 mod report;
 mod target;
@@ -193,8 +198,8 @@ impl PlanRunner for ShrinkRunner {
         self.count += 1;
         let mut tally = tally_rounds(&report);
         let took = Duration::from_secs_f64(report.seconds);
-        // A scenario may ask for new nodes in each round. The time of such a round includes their
-        // start.
+        // A scenario may ask for new nodes in each round. The start and the stop of the nodes are
+        // then part of the round, so the run has no overhead.
         if plan
             .faults
             .playlist
@@ -266,7 +271,8 @@ impl PlanRunner for ShrinkRunner {
         }
         self.kept.push(report);
 
-        // A run that stops at its first violation may never show the worst kind of a long one.
+        // The original run may have gone on long enough to show a worse kind of anomaly. If no
+        // failing run of this plan showed that kind, stop asking for it.
         if tally.other_kinds == tally.fails {
             self.target.kind = None;
             eprintln!("  another kind of violation comes first, so any kind counts");
@@ -325,8 +331,8 @@ impl ShrinkRunner {
         Ok(block_on(run)??.0)
     }
 
-    /// Removes the folders of all but the smallest run, and rewrites that run's campaign file as a
-    /// regression test.
+    /// Removes the folders of the larger runs with this failure, and rewrites the smallest run's
+    /// campaign file as a regression test. The runs in `self.others` stay.
     fn finish(
         mut self,
         from: PathBuf,
@@ -340,9 +346,13 @@ impl ShrinkRunner {
 
         let tally = found.tally;
         let test = tally.make_test(&found.plan);
+        // Estimate the time of the test on a fixed system. Besides its rounds, a run starts the
+        // cluster, has a burst of contention (`pressure`), and stops.
         let start = Duration::from_secs_f64(report.seconds_to_first_operation.unwrap_or(0.0));
         let time_to_pass = tally.time_to_pass(&test, start + test.load.pressure.0 + RUN_OVERHEAD);
         let name = in_line(&from.file_name().unwrap_or_default().to_string_lossy());
+        // The file's heading says how reliably it fails. `runs_needed` is `None` if the scripts can
+        // be repeated within one run.
         let promise = match tally.runs_needed(&test) {
             _ if !found.is_test => "It can end as unknown, so it is no test".to_owned(),
             _ if !tally.has_known_rate() => format!(
@@ -395,7 +405,8 @@ fn tally_rounds(report: &RunReport) -> RunTally {
     let from_ms = rounds.first().map_or(0, |it| it.from_ms);
     let until_ms = rounds.last().map_or(0, |it| it.until_ms);
 
-    // The failure itself may have kept the last round from its goal.
+    // The failure itself may have kept the last round from meeting its waits, so that round never
+    // counts as missed. `report.earlier_rounds` has the rounds of earlier runs on fresh nodes.
     let earlier = &rounds[..rounds.len().saturating_sub(1)];
     let missed = earlier.len() - count_met(earlier);
     RunTally {

@@ -3,6 +3,10 @@
 //!
 //! The shared setting `LIMIT` lowers the thresholds for large stores and long queues, so that a
 //! small search reaches them.
+//!
+//! The *scope* `A` is `Whole` or `Elections`. Most of this file implements `ModelSystem`, whose
+//! documentation explains each item. A *feature* is a kind of event or a setting. A default check
+//! generates searches by adding features to small *bases*.
 
 mod addresses;
 mod beliefs;
@@ -53,7 +57,9 @@ pub struct RaftModel<A: Scope> {
     config: Config,
     /// The store before the first entry.
     first_store: Store,
-    /// True if only elections are checked, whatever the scope `A`.
+    /// True if this model was converted from the scope `Elections`, and so checks only elections
+    /// although `A` is `Whole`. False in a `RaftModel<Elections>`; `checks_only_elections` covers
+    /// both cases.
     is_election_only: bool,
     scope: PhantomData<A>,
 }
@@ -115,8 +121,8 @@ impl<A: Scope> RaftModel<A> {
     }
 
     /// Returns whether the properties about nodes' beliefs (the module `beliefs`) are checked only
-    /// on request. A seeded bug should violate the property that `BUGS` lists for it, and a false
-    /// belief would end the search before that.
+    /// on request, which is so with any seeded bug. The bug should violate the property that `BUGS`
+    /// lists for it, and a false belief would end the search before that.
     fn waits_for_harm(&self) -> bool {
         self.config.bug.is_some()
     }
@@ -176,8 +182,12 @@ fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
     let sessions = register::sessions_used(bounds) + u64::from(set(&SESSIONS));
 
     // The released `Config` cannot get new fields. So the upper bits of `compact_keep` carry the
-    // lowered thresholds, and the seeded bugs that were added later (`LaterBug`). Counting silence
-    // is off by default: it only makes a leader refuse more, and multiplies the number of states.
+    // lowered thresholds, and the seeded bugs that were added later (`LaterBug`). Each call of
+    // `mark` sets some of those bits.
+    //
+    // A server counts silence, and the seeded bug `IGNORES_SILENCE` is the switch that turns that
+    // off. Searches turn it off by default: counting only makes a leader refuse more, and
+    // multiplies the number of states.
     let mut keep = low.limits.mark(set(&KEEP).into());
     if set(&COUNT_SILENCE) == 0 {
         keep = IGNORES_SILENCE.mark(keep);
@@ -390,6 +400,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn judge_step(&self, node: NodeId, before: Option<&Raft>, after: &Raft) -> Vec<Violation> {
+        // This equals `checks_only_elections`: only the scope `Elections` sets `JUDGES_VOTES`.
         let only_votes = A::JUDGES_VOTES || self.is_election_only;
         before.map_or(Vec::new(), |before| {
             steps::judge(only_votes, node, before, after)
@@ -401,6 +412,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
+        // A converted model has the scope `Whole`, so `A` would give it the wrong list. The same
+        // holds in `goals`.
         let mut all = if self.is_election_only {
             scope::election_properties()
         } else {
@@ -479,7 +492,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
 
     /// Without pre-votes, a node that has missed its own removal deposes leaders (diss. §4.2.3).
     fn must_keep_leader(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        // `believed` returns a node's state in memory, even while its outputs wait for its disk.
+        // A node has missed its removal if it may still campaign, although a connected node no
+        // longer lists it as a member. `believed` is a node's state in memory.
         let has_missed_removal = |node: &NodeId| {
             let is_removed_at = |other: &NodeId| {
                 let mut members = cluster.believed(*other).membership().members();

@@ -53,10 +53,14 @@ use crate::protocol::Setup;
 /// Define only what a single client would see. If several responses are correct, as with stale
 /// reads, also implement [`Object::allows`].
 ///
-/// An object needs neither a read nor keys. If it has neither, or can be used only once, `run`
-/// starts one fresh instance of the protocol after another. An object with a read has a single
-/// history in a run, which may be too hard to check. [`Keyed`](crate::objects::Keyed), as in
-/// `Keyed<Tickets>`, has one object for each key, and keeps histories short.
+/// An object needs neither a read nor keys, but they decide how `run` tests it. Without either,
+/// `run` cannot probe the cluster without changing the object. And an object that can be used only
+/// once soon leaves nothing to test. In both cases, `run` starts one fresh *instance* of the
+/// protocol after another: a new cluster within the same processes.
+///
+/// An object with a read has a single history in a run, which may be too hard to check.
+/// [`Keyed`](crate::objects::Keyed), as in `Keyed<Tickets>`, has one object for each key, and keeps
+/// histories short.
 ///
 /// [`Replicated`](crate::Replicated) replicates any object with Raft, so you can try yours before you
 /// write a protocol for it.
@@ -71,8 +75,8 @@ pub trait Object: 'static {
     /// Performs a call, and returns the response.
     fn perform(state: &mut Self::State, call: &Self::Call) -> Self::Return;
 
-    /// Performs a call on a node with a copy ([`Replicated`](crate::Replicated)). Override this for
-    /// seeded bugs and settings.
+    /// Performs a call on a replica of a [`Replicated`](crate::Replicated) object. Override this
+    /// for seeded bugs and settings.
     fn perform_at(state: &mut Self::State, call: &Self::Call, setup: &Setup) -> Self::Return {
         let _ = setup;
         Self::perform(state, call)
@@ -88,10 +92,10 @@ pub trait Object: 'static {
     /// Returns a call that changes something: the first for 0, the second for 1, and so on. Calls
     /// with different effects expose more mistakes.
     ///
-    /// A check uses only the first few calls, and the first call whose name differs from those of
-    /// the first two. So begin with calls that conflict. To start at a later one, pass
-    /// `--set first-change=3`, or use [`beginning_with`](crate::beginning_with) in a predefined
-    /// search.
+    /// A search uses only the first calls, as many as its bound on operations. So begin with calls
+    /// that conflict. If a later call has another name than calls 0 and 1, the default check also
+    /// searches from there. To start at a later call yourself, pass `--set first-change=3`, or use
+    /// [`beginning_with`](crate::beginning_with) in a predefined search.
     fn change(number: u64) -> Self::Call;
 
     /// Returns a call that only reads the state, if there is one.
@@ -123,7 +127,8 @@ pub trait Object: 'static {
     #[doc(hidden)] // for `()` and `Unchecked`
     const CLIENTS: Clients = Clients::Checked;
 
-    /// True if the object is known to last for a whole run, and a run has a way to probe it.
+    /// True if a run never needs fresh instances of the protocol: the object is never used up, and
+    /// a run can probe the cluster without spoiling it. With keys, a run moves on to new ones.
     #[doc(hidden)] // for the ready-made objects
     const IS_LASTING: bool = Self::HAS_KEYS || Self::HAS_TRANSACTIONS;
 

@@ -29,8 +29,8 @@ pub struct LinkRules {
     /// The hold of each connection, while `held-links` lasts.
     held_streams: BTreeMap<PortPair, StreamHold>,
     pub counters: Counters,
-    /// The number of connections that the sender has accepted from the receiver. They are counted
-    /// here because the packet that accepts a connection goes over this link.
+    /// The number of packets on this link that accepted a connection. Those connections were opened
+    /// from the other end.
     pub accepted: u64,
     /// The time at which TCP data last went over the open link.
     pub last_data: Option<Instant>,
@@ -70,13 +70,15 @@ impl LinkRules {
         }
     }
 
-    /// Returns whether a fault affects single packets, so that segments must have their normal
-    /// size.
+    /// Returns whether a fault affects single packets. The switch must then turn off segmentation
+    /// offload, with which the kernel passes up to 64 KiB as one packet.
     pub fn needs_packets(&self) -> bool {
         self.netem.kinds().any(|how| how != FaultKind::Delay)
     }
 
     /// Takes the packets that a cut has stopped and kept, which the switch delivers at the heal.
+    /// "Held" here, and in the counters `bytes_held` and `streams_held`, means stopped by a cut. It
+    /// has nothing to do with `held-links`.
     pub fn take_held(&mut self) -> impl Iterator<Item = Vec<u8>> + use<> {
         self.reset.clear();
         std::mem::take(&mut self.stopped).into_values()
@@ -167,7 +169,9 @@ impl LinkRules {
         ack.map_or(PacketFate::Dropped, PacketFate::Replaced)
     }
 
-    /// Counts a stopped packet, and keeps it if it must be delivered at the heal.
+    /// Counts a stopped packet, and keeps it if it is the first that its connection's receiver
+    /// misses. Its delivery at the heal wakes the connection, which would otherwise stay silent
+    /// until TCP's next retransmission.
     pub fn stop(&mut self, packet: &[u8]) {
         // The harness's probes are not traffic of the nodes, so they do not count.
         if datagram(packet, PROBE_PORT).is_some() {
@@ -178,8 +182,8 @@ impl LinkRules {
             return;
         };
         match self.stopped.get_mut(&tcp.connection(packet)) {
-            // Keep the earlier packet, with the newer acknowledgement, so that it is not out of
-            // date at the heal.
+            // The receiver needs `kept` first, so keep that packet. Copy the newer acknowledgement
+            // from `packet` into it, since the receiver would refuse one that is far out of date.
             Some(kept) if !tcp.is_missed_before(packet, kept) => tcp.copy_ack(kept, packet),
             Some(kept) => *kept = packet.to_vec(),
             None => {

@@ -3,6 +3,11 @@
 //!
 //! A register's value is stored as JSON. A list is stored as its elements with a comma after each,
 //! so that a single statement can append to any list.
+//!
+//! An operation has three kinds of error. `OpError::Refused` is a working system's answer "no".
+//! `OpError::Failed` is any other error after which the operation never takes effect. After
+//! `OpError::Unknown`, it may take effect. `PgError::Refused` is unrelated: it is any error
+//! response of the server.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +40,9 @@ pub fn client(access: Access, address: &str) -> OpHandler {
             None => log_in(&access, &at)?,
         };
         let done = match transaction(&mut connection, &access, op) {
-            // A conflict counts as a refusal, except for a cas. A refused cas means that the key
-            // held another value, which a conflict does not show.
+            // A healthy server aborts conflicting transactions, so a conflict counts as a refusal.
+            // The exception is a cas. A refused cas means that the key held another value, which a
+            // conflict does not show.
             Err(OpError::Failed(why)) if why == CONFLICT && op.f != "cas" => Err(OpError::Refused),
             done => done,
         };

@@ -1,9 +1,13 @@
 //! Checks a protocol's own properties on a run, from the traces of its nodes.
 //!
-//! The runtime merges the traces into one order of steps that is a path of the *model*: the
-//! protocol as `check` explores it. This module repeats each step, and `follower.rs` keeps the
-//! state that the model would then have. So a violation is a state that the protocol can reach,
-//! even if the real nodes were not in it at the same moment.
+//! The runtime merges the traces into one order of steps, in which every message is sent before it
+//! is received. The model checker could take the steps in that order too. This module repeats each
+//! step, and reports it to the `Follower`, which keeps the state that the model checker would then
+//! have. (The name has nothing to do with a Raft follower.) A violation is thus a state that the
+//! protocol can reach, even if the real nodes were not in it at the same moment.
+//!
+//! Every step is replayed, but not every step is checked: the `Follower` limits its checks to about
+//! half of the time of the replay.
 //!
 //! An *instance* is one of many fresh executions of a short-lived protocol within a run. A
 //! *property of the end* must hold once faults and requests have stopped, as convergence does.
@@ -48,11 +52,11 @@ pub struct RunFindings {
     pub checked_steps: u64,
     /// The number of instances; 0 if the run had none.
     pub instances: u64,
-    /// The number of instances whose end was checked. The others were ended while they still had
-    /// work to do.
+    /// The number of instances whose end was checked. The run moved on from the others while their
+    /// nodes still had work to do.
     pub checked_ends: u64,
-    /// True if the end of a live instance could not be checked, because some node has not started
-    /// it.
+    /// True if the run ended with an instance that some node had not started. Such an instance does
+    /// not count in `checked_ends`.
     pub has_unstarted_instance: bool,
 }
 
@@ -111,7 +115,8 @@ pub(crate) fn check_run<P: Protocol>(
     };
     // The last states are the end of the run only if every trace was replayed in full.
     if is_complete {
-        // Show the follower the latest state of the nodes whose steps it has not checked.
+        // The follower copies a node's state only for a check, so its copies are out of date after
+        // unchecked steps.
         follower.refresh(|node, instance| replay.nodes.get(&node)?.machine.node(instance));
         follower.judge_last_states();
     }

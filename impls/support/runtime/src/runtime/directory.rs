@@ -32,8 +32,9 @@ pub(super) struct PeerQueues {
 
 /// A node's knowledge of the members, in a cluster whose members can change.
 pub(super) struct KnownMembers {
-    /// The members in the data folder's file `members`. `roster` extends them by those in the log.
+    /// The content of the data folder's file `members`, which names the cluster's first members.
     stored: Members,
+    /// The members according to the log, with the addresses of added nodes.
     roster: Option<Roster>,
     /// The address that each added peer has given in its latest greeting.
     return_addresses: BTreeMap<NodeId, SocketAddr>,
@@ -141,9 +142,9 @@ impl Directory {
         Ok(())
     }
 
-    /// Wakes the tasks that wait to dial again. A peer that has greeted this node would also accept
-    /// its connection. Does nothing in a cluster with fixed members, whose tasks just wait for
-    /// their next attempt.
+    /// Wakes the tasks that wait to dial again. Call this once a peer's greeting has been accepted:
+    /// that peer is up, and would accept this node too. Does nothing in a cluster with fixed
+    /// members, whose tasks just wait for their next attempt.
     pub(super) fn note_welcome(&self) {
         if self.known.is_some() {
             self.news.send_replace(());
@@ -176,6 +177,7 @@ impl Directory {
             return Ok(());
         };
 
+        // The log needs the address only of a node that is neither a founder nor added already.
         if let Some(given) = self.given.get(&node).filter(|_| !members.has(node)) {
             body.insert("address".into(), given.to_string().into());
         }

@@ -4,9 +4,11 @@
 //! first quorum: two new nodes that a later command line adds would outvote the only node that has
 //! data.
 //!
-//! If the members can change, a new node starts without founders. The protocol decides who is added, at
-//! which address, and tells the new node its founders ([`Roster`]). The runtime stores none of that. Like
-//! etcd's transport with its cluster id, it only refuses a peer that has other founders.
+//! If the members can change, a new node starts without founders. The protocol decides who is
+//! added, at which address, and tells the new node its founders ([`Roster`]). The runtime reads
+//! that from the log, and does not write it to its own file. Like etcd's transport with its cluster
+//! id, it refuses a peer that has other founders. A node that waits to join also refuses a cluster
+//! that has not added it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -41,7 +43,7 @@ pub(super) struct Members {
     /// line. That line may differ from those of other nodes.
     origin: BTreeSet<NodeId>,
     /// The addresses of added nodes, each with a rank that only release 0.6.0 reads. Only that
-    /// release has stored any in the file.
+    /// release has stored any in the file; `with_roster` fills them in from the log.
     added: BTreeMap<NodeId, (u64, SocketAddr)>,
 }
 

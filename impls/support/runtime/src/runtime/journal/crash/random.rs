@@ -15,8 +15,8 @@ use crate::runtime::Mutant;
 /// The number of lives, unless `JOURNAL_SEED` names one seed.
 const LIVES: u64 = 300;
 
-/// The maximum number of lives for detecting a seeded bug. A bug that needs one particular
-/// operation to fail rarely shows.
+/// The end of the range of seeds, one for each life, in which a seeded bug must be detected. A bug
+/// that needs one particular operation to fail rarely shows.
 const LIVES_MAX: u64 = 4000;
 
 /// The approximate number of disk operations in a start and its script.
