@@ -119,7 +119,7 @@ impl FailedScripts {
             all: scripts.to_vec(),
             suspects: Vec::new(),
         };
-        let is_promised = plan
+        let promises_failover = plan
             .layout()
             .services
             .iter()
@@ -138,7 +138,10 @@ impl FailedScripts {
             // cannot pass without it.
             let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
             if own_rounds.any(RoundReport::is_met) {
-                found.all[round.script - 1].is_optional &= !found.suspects.is_empty();
+                let is_likeliest = found.suspects.is_empty();
+                if is_likeliest {
+                    found.all[round.script - 1].is_optional = false;
+                }
             } else if script.is_optional && !script.is_fresh {
                 // No round of this script counted, and none had to. The suspect will be required,
                 // so drop or relax the steps that it may never complete.
@@ -146,11 +149,8 @@ impl FailedScripts {
                 // The exception is a failover that the contract promises. If the violation is an
                 // outage, or ended the round early, that failover may be what went wrong. Its wait
                 // then stays.
-                accept_miss(
-                    &mut script,
-                    round,
-                    is_promised && (round.cut_short || is_outage(report)),
-                );
+                let needs_failovers = promises_failover && (round.cut_short || is_outage(report));
+                relax_incomplete_steps(&mut script, round, needs_failovers);
             }
             remove_skipped_faults(&mut script, round, plan.system.nodes);
 
@@ -314,7 +314,7 @@ fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) 
 /// Cuts off the steps that the round did not complete, or makes them optional. The failure did not
 /// need them, so no later round has to complete them. If `needs_failovers`, the waits for other
 /// nodes to take over stay as they are.
-fn accept_miss(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
+fn relax_incomplete_steps(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
     let begun = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
     // A round that missed a wait has shown how far the script gets, so drop the later steps. A
     // round that the end of the load *cut short* might have completed them. It keeps them all, and

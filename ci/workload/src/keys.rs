@@ -43,7 +43,7 @@ pub struct KeyPool {
     in_use: Vec<ActiveKey>,
     next: i64,
     /// The number of operations so far in the slots that replace their keys early.
-    early: u64,
+    early_operations: u64,
     idle: VecDeque<i64>,
     sample: Vec<i64>,
     previous_sample: Vec<i64>,
@@ -69,7 +69,7 @@ impl KeyPool {
             operations_per_key: params.operations_per_key.max(1),
             in_use: (unused + 1..next).map(new).collect(),
             next,
-            early: 0,
+            early_operations: 0,
             idle: VecDeque::new(),
             sample: Vec::new(),
             previous_sample: Vec::new(),
@@ -100,7 +100,7 @@ impl KeyPool {
         if self.is_used_up(slot) {
             self.replace(slot);
         }
-        self.early += u64::from(self.is_early(slot));
+        self.early_operations += u64::from(self.is_early(slot));
         self.in_use[slot].operations += 1;
         self.in_use[slot].key
     }
@@ -161,7 +161,7 @@ impl KeyPool {
         let most = match self.is_early(slot) {
             // The limit is `EARLY_OPERATIONS` for the first `EARLY_KEYS` keys. It then grows with
             // the operations so far, so that the number of keys grows only slowly.
-            true => most.min(EARLY_OPERATIONS.max(self.early / EARLY_KEYS)),
+            true => most.min(EARLY_OPERATIONS.max(self.early_operations / EARLY_KEYS)),
             // Lower the limit by 0, 4, 8, 12 or 16 per cent, depending on the key.
             false => most - most / 25 * (key.key as u64 % 5),
         };

@@ -120,24 +120,22 @@ pub fn note_wait_for_reads(check: &mut Check, course: &Course) {
     let Some(FailureKind::Anomaly(anomaly)) = &check.kind else {
         return;
     };
-    // The arms are in order of precedence. Only the third looks at the digests.
-    check.waited = match course.digests {
+    check.waited = if matches!(anomaly, Anomaly::UnexpectedValue | Anomaly::RepeatedJob) {
         // More time would not have undone a value that no client wrote, or a repeated job.
-        _ if matches!(anomaly, Anomaly::UnexpectedValue | Anomaly::RepeatedJob) => Waited::Never,
+        Waited::Never
+    } else if let Some(breakdown) = &course.breakdown
+        && breakdown.symptom == Symptom::StalledJobs
+    {
         // The run gave up waiting for the jobs of the workload `jobs` to run.
-        _ if let Some(Breakdown {
-            symptom: Symptom::StalledJobs,
-            time,
-            ..
-        }) = &course.breakdown =>
-        {
-            Waited::Between(time.clone())
-        }
+        Waited::Between(breakdown.time.clone())
+    } else if matches!(course.digests, Digests::Disagree(_)) {
         // The replicas still differed when the wait for their agreement ended. The history has the
         // final reads of those that were behind, which may have caused the anomaly.
-        Digests::Disagree(_) => Waited::During(Phase::Agreement),
+        Waited::During(Phase::Agreement)
+    } else if course.settlement == Settlement::Stalled {
         // Reads that may lag were still behind at their time limit, `limits.settle`.
-        _ if course.settlement == Settlement::Stalled => Waited::During(Phase::FinalReads),
-        _ => Waited::Never,
+        Waited::During(Phase::FinalReads)
+    } else {
+        Waited::Never
     };
 }

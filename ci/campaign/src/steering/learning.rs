@@ -18,7 +18,7 @@
 //!
 //! - its new moments, which it owns;
 //! - the usual calls that came once the node was doing something new, which it does not own;
-//! - routine calls, which it owns if it is the first to show them in its `RoutinePlace`.
+//! - routine calls, which it owns if it is the first to show them in its `LeadClass`.
 //!
 //! An [`Intent`] says why the soak chose the run. `Intent::Aim` is a *targeted* run, which repeats
 //! a lead and injects faults at its targets.
@@ -59,9 +59,9 @@ pub fn learn(
         memory.restart_ms = ms;
     }
 
-    let novel = keep_leads(memory, intent, report.verdict, windows, can_repeat);
+    let with_new_calls = keep_leads(memory, intent, report.verdict, windows, can_repeat);
     memory.forget_excess();
-    novel
+    with_new_calls
 }
 
 /// Keeps the leads that targeted runs should repeat. Returns those that have shown new file
@@ -188,7 +188,7 @@ fn add_situations(
     let reliable = targets.filter(|it| it.is_own && it.is_reliable());
     let mut known: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
 
-    let mut novel = Vec::new();
+    let mut with_new_calls = Vec::new();
     for window in windows {
         let Some(lead) = window.lead else {
             continue;
@@ -198,7 +198,7 @@ fn add_situations(
         let (new, usual): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| known.insert(it.clone()));
         let has_new_calls = new.iter().any(|(it, _)| it.is_on_file());
         if has_new_calls {
-            novel.push(lead.clone());
+            with_new_calls.push(lead.clone());
         }
         // A lead with a fault and new calls is kept for those calls. It gets its usual calls
         // further below, without owning them.
@@ -222,8 +222,7 @@ fn add_situations(
         };
         let situation = memory.situation_mut(&lead);
         for (moment, _) in new {
-            // `true`: this situation owns the moment.
-            situation.join_target(MomentTarget::new(moment, true));
+            situation.join_target(owned_target(moment));
         }
 
         // The call that does the harm may be a usual one at an unusual time, such as the write of a
@@ -233,7 +232,7 @@ fn add_situations(
         // it starts. So a call that followed the precursor is awaited only after it (`since`). Any
         // other call is a target only if it never came before `unusual_from`.
         for (moment, sighting) in usual.into_iter().filter(|(it, _)| it.is_on_file()) {
-            let mut target = MomentTarget::new(moment, false);
+            let mut target = unowned_target(moment);
             if let Some((creation, at)) = &precursor
                 && *at <= sighting.last
             {
@@ -244,31 +243,39 @@ fn add_situations(
             }
         }
     }
-    novel
+    with_new_calls
 }
 
 /// Adds the calls that need no fault as targets of this lead, even if it has shown nothing new. The
 /// same call does different harm at a primary and at a standby, within a large value and between
 /// small ones, and in a long catch-up and under the plain load.
 fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Moment, Sighting)]) {
-    let Some(place) = RoutinePlace::of(lead) else {
+    let Some(class) = LeadClass::of(lead) else {
         return;
     };
-    let known = targets_where(memory, |other| RoutinePlace::of(other) == Some(place));
+    let known = targets_where(memory, |other| LeadClass::of(other) == Some(class));
     let routine = targets_where(memory, MomentLead::is_load_alone);
     // A catch-up that already has calls as targets gets no more. `ranking` takes the mean rarity of
     // a situation's own moments, which common calls would lower.
-    if place.is_catching_up && known.iter().any(Moment::is_on_file) {
+    if class.is_catching_up && known.iter().any(Moment::is_on_file) {
         return;
     }
 
     for (moment, _) in seen {
         let is_routine = lead.is_load_alone() || routine.contains(moment);
         if moment.is_on_file() && is_routine && !known.contains(moment) {
-            let target = MomentTarget::new(moment.clone(), true);
+            let target = owned_target(moment.clone());
             memory.situation_mut(lead).join_target(target);
         }
     }
+}
+
+fn owned_target(moment: Moment) -> MomentTarget {
+    MomentTarget::new(moment, true)
+}
+
+fn unowned_target(moment: Moment) -> MomentTarget {
+    MomentTarget::new(moment, false)
 }
 
 fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> BTreeSet<Moment> {
@@ -280,19 +287,19 @@ fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> B
 /// A class of leads that share their routine calls as targets: those with the same node and sizes,
 /// either under the plain load or in the catch-up after a long outage. Other leads have no class.
 #[derive(Clone, Copy, PartialEq)]
-struct RoutinePlace<'a> {
+struct LeadClass<'a> {
     node: &'a str,
     sizes: &'a str,
     is_catching_up: bool,
 }
 
-impl RoutinePlace<'_> {
-    fn of(lead: &MomentLead) -> Option<RoutinePlace<'_>> {
+impl LeadClass<'_> {
+    fn of(lead: &MomentLead) -> Option<LeadClass<'_>> {
         let is_catching_up = lead.is_return_after(LONG_OUTAGE_SECONDS);
         if !is_catching_up && !lead.is_load_alone() {
             return None;
         }
-        Some(RoutinePlace {
+        Some(LeadClass {
             node: &lead.node,
             sizes: &lead.load.sizes,
             is_catching_up,
@@ -391,9 +398,9 @@ mod tests {
             window(return_of("n4"), &[line("is slow"), write("log")]),
         ];
         let mut memory = MomentMemory::default();
-        let novel = add_situations(&mut memory, windows, |_| true);
+        let with_new_calls = add_situations(&mut memory, windows, |_| true);
 
-        assert_eq!(novel, [return_of("n1"), return_of("n3")]);
+        assert_eq!(with_new_calls, [return_of("n1"), return_of("n3")]);
         let expected = [
             "n1 is up true",
             "n1 lock true",
@@ -427,9 +434,9 @@ mod tests {
         let windows = leads.map(|lead| window(lead, &[write("segment"), line("is up")]));
 
         let mut memory = MomentMemory::default();
-        let novel = add_situations(&mut memory, windows.into(), |_| true);
+        let with_new_calls = add_situations(&mut memory, windows.into(), |_| true);
 
-        assert_eq!(novel, [lead_at("n1")]);
+        assert_eq!(with_new_calls, [lead_at("n1")]);
         let expected = ["n1 is up true", "n1 segment true", "n2 segment true"];
         assert_eq!(targets_of(&memory), expected);
     }

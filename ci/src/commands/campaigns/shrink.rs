@@ -85,14 +85,14 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         began,
         limit: limit.0,
         overhead: RUN_OVERHEAD,
-        failing: None,
+        last_failure_time: None,
         step: "the suspects",
-        before_step: (0, 0),
+        counts_before_step: (0, 0),
         count: 0,
-        failed: None,
+        failing_run: None,
         kept: Vec::new(),
         others: Vec::new(),
-        refused: None,
+        last_error: None,
         is_time_up: false,
     };
     if let Some(found) = search::find_smallest(&mut runs, &plans, args.tries) {
@@ -106,7 +106,7 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         folder::point_latest(&runs.out, &latest);
     }
     // If no plan could run at all, report the error and not a verdict.
-    if let Some(error) = runs.refused
+    if let Some(error) = runs.last_error
         && runs.count == 0
     {
         return Err(error);
@@ -158,21 +158,21 @@ struct ShrinkRunner {
     /// The time that the last run spent outside its rounds.
     overhead: Duration,
     /// The time of the last failing run, which may have ended early.
-    failing: Option<Duration>,
+    last_failure_time: Option<Duration>,
     /// The name of the current step of the search, for progress lines.
     step: &'static str,
     /// The numbers of runs and of kept plans when the step began.
-    before_step: (u32, usize),
+    counts_before_step: (u32, usize),
     /// The number of runs that have finished.
     count: u32,
     /// A failing run of the current plan, if possible with the original kind of anomaly.
-    failed: Option<RunReport>,
+    failing_run: Option<RunReport>,
     /// A failing run of each plan that the search kept.
     kept: Vec<RunReport>,
     /// A run for each other checker that reported a violation.
     others: Vec<RunReport>,
     /// The error of the last run that could not be finished.
-    refused: Option<anyhow::Error>,
+    last_error: Option<anyhow::Error>,
     /// True if the time limit skipped a plan or cut it short.
     is_time_up: bool,
 }
@@ -191,7 +191,7 @@ impl PlanRunner for ShrinkRunner {
                 if error.downcast_ref::<UsageError>().is_none() {
                     eprintln!("a run could not be finished, and does not count: {error:#}");
                 }
-                self.refused = Some(error);
+                self.last_error = Some(error);
                 return PlanOutcome::NoTest;
             }
         };
@@ -216,12 +216,12 @@ impl PlanRunner for ShrinkRunner {
             tally.fails = 1;
             // An early failure is one that came before the first round.
             tally.early_fails = report.rounds.is_empty().into();
-            self.failing = Some(took);
+            self.last_failure_time = Some(took);
 
             // Keep one failing run of this plan, and prefer a run with the original kind of
             // anomaly.
-            let unneeded = if has_kind || self.failed.is_none() {
-                self.failed.replace(report)
+            let unneeded = if has_kind || self.failing_run.is_none() {
+                self.failing_run.replace(report)
             } else {
                 Some(report)
             };
@@ -245,13 +245,13 @@ impl PlanRunner for ShrinkRunner {
     }
 
     fn begin_step(&mut self, name: &'static str) {
-        let (runs, kept) = self.before_step;
+        let (runs, kept) = self.counts_before_step;
         // Report the previous step if it ran plans and kept none.
         if self.count > runs && self.kept.len() == kept {
             let runs = self.count - runs;
             self.print_step(&format!("nothing smaller fails as soon; runs: {runs}"));
         }
-        self.before_step = (self.count, self.kept.len());
+        self.counts_before_step = (self.count, self.kept.len());
         self.step = name;
     }
 
@@ -263,7 +263,7 @@ impl PlanRunner for ShrinkRunner {
     }
 
     fn on_decision(&mut self, plan: &Plan, tally: RunTally, is_kept: bool) {
-        let Some(report) = self.failed.take() else {
+        let Some(report) = self.failing_run.take() else {
             return;
         };
         if !is_kept {
@@ -287,7 +287,7 @@ impl ShrinkRunner {
     /// most a third of the limit is reserved for those runs. Returns `None` if the time left is too
     /// short for a failure.
     fn time_for(&self, plan: &Plan, spare: u32) -> Option<Duration> {
-        let failing = self.failing.unwrap_or(self.overhead);
+        let failing = self.last_failure_time.unwrap_or(self.overhead);
         let reserve = failing.saturating_mul(spare).min(self.limit / 3);
         let left = self.limit.checked_sub(self.began.elapsed() + reserve)?;
         if self.interrupt.is_set() || left <= failing.max(self.overhead) {
@@ -340,7 +340,7 @@ impl ShrinkRunner {
         found: SmallestPlan,
     ) -> anyhow::Result<ShrinkReport> {
         let mut report = self.kept.swap_remove(found.number);
-        let others = self.kept.iter().chain(&self.failed);
+        let others = self.kept.iter().chain(&self.failing_run);
         others.for_each(|other| self.discard(other));
         folder::point_latest(&self.out, &report.run);
 

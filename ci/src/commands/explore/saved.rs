@@ -84,9 +84,9 @@ pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath>
         if seed.is_some() && bounds.get(limit) == u8::MAX {
             // Halts and damaged disks stay off unless the system allows them by default. Any other
             // event is allowed at least once.
-            let is_fault = matches!(limit, Limit::Halts | Limit::Damages);
+            let may_stay_off = matches!(limit, Limit::Halts | Limit::Damages);
             let usual = system.default_bounds().get(limit);
-            bounds = bounds.with(limit, usual.max((!is_fault).into()));
+            bounds = bounds.with(limit, usual.max((!may_stay_off).into()));
         }
     }
     // The fields `from` and `host` describe the last search of a check, so they do not apply to a

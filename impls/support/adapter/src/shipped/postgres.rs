@@ -320,17 +320,17 @@ mod tests {
         };
         for (at, answer, expected) in [
             ("COMMIT", "COMMIT", "Ok"),
-            ("COMMIT", "ROLLBACK", "Never"),
+            ("COMMIT", "ROLLBACK", "Failed"),
             ("COMMIT", "WARNING", "Unknown"),
-            ("COMMIT", "40001", "No"),
+            ("COMMIT", "40001", "Refused"),
             ("COMMIT", "40003", "Unknown"),
             ("COMMIT", "57P01", "Unknown"),
             ("COMMIT", "", "Unknown"),
-            ("INSERT", "40P01", "No"),
-            ("INSERT", "57P01", "Never"),
-            ("INSERT", "", "Never"),
-            ("INSERT", "INSERT 0 0", "No"),
-            ("SELECT last", "", "Never"),
+            ("INSERT", "40P01", "Refused"),
+            ("INSERT", "57P01", "Failed"),
+            ("INSERT", "", "Failed"),
+            ("INSERT", "INSERT 0 0", "Refused"),
+            ("SELECT last", "", "Failed"),
         ] {
             std::thread::scope(|scope| {
                 scope.spawn(|| serve(&server, at, answer));
@@ -339,13 +339,13 @@ mod tests {
                     ..Access::default()
                 };
                 let done = client(access, &node)(&write);
-                let came_of_it = match done {
+                let outcome = match done {
                     Ok(_) => "Ok",
-                    Err(OpError::Failed(_)) => "Never",
-                    Err(OpError::Refused) => "No",
+                    Err(OpError::Failed(_)) => "Failed",
+                    Err(OpError::Refused) => "Refused",
                     Err(OpError::Unknown(_)) => "Unknown",
                 };
-                assert_eq!(came_of_it, expected, "{at}: {answer}");
+                assert_eq!(outcome, expected, "{at}: {answer}");
             });
         }
     }
@@ -383,7 +383,7 @@ mod tests {
 
         #[test]
         #[ignore = "a sweep: run by .ci/run all"]
-        fn a_server_that_hangs_refuses_nothing() {
+        fn a_login_at_a_hung_server_fails_as_a_timeout() {
             // The kernel accepts the connection, and nobody reads from it.
             let server = TcpListener::bind("127.0.0.1:0").unwrap();
             let node = server.local_addr().unwrap().to_string();

@@ -201,13 +201,16 @@ impl Directory {
             )));
         };
 
-        match (&self.known, self.given.get(&node)) {
-            (_, Some(given)) if *given != address => Err(refused(format!(
+        let can_members_change = self.known.is_some();
+        match self.given.get(&node) {
+            Some(given) if *given != address => Err(refused(format!(
                 "{} was started with --peer {}={given}; a node at {address} needs a new number",
                 self.own, node.0
             ))),
-            (Some(_), _) | (None, Some(_)) => Ok(()),
-            (None, None) => Err(refused(format!("{node} is not a peer of {}", self.own))),
+            None if !can_members_change => {
+                Err(refused(format!("{node} is not a peer of {}", self.own)))
+            }
+            _ => Ok(()),
         }
     }
 }
