@@ -10,9 +10,9 @@
 //! its rounds. A miss in an *optional* script has neither effect. A single wait or fault can be
 //! optional too: the round then counts without it. A *fresh* script has new nodes for each round.
 //!
-//! The scripts must fail while the bug exists, and pass once it is fixed. So a suspect is required,
-//! lest a run pass without testing anything. But its steps become optional if the failure did not
-//! need them, or if a fixed system may never complete them.
+//! The scripts must fail while the bug exists, and pass once it is fixed. So a suspect is required:
+//! otherwise a run could pass without testing anything. But its steps become optional if the
+//! failure did not need them, or if a fixed system may never complete them.
 
 use std::time::Duration;
 

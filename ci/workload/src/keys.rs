@@ -159,8 +159,8 @@ impl KeyPool {
     fn is_used_up(&self, slot: usize) -> bool {
         let (key, most) = (&self.in_use[slot], self.operations_per_key);
         let most = match self.is_early(slot) {
-            // The limit is `EARLY_OPERATIONS` for the first `EARLY_KEYS` keys. It then grows with
-            // the operations so far, so that the number of keys grows only slowly.
+            // The limit is `EARLY_OPERATIONS` for about the first `EARLY_KEYS` keys. It then grows
+            // with the operations so far, so that the number of keys grows only slowly.
             true => most.min(EARLY_OPERATIONS.max(self.early_operations / EARLY_KEYS)),
             // Lower the limit by 0, 4, 8, 12 or 16 per cent, depending on the key.
             false => most - most / 25 * (key.key as u64 % 5),
@@ -171,7 +171,8 @@ impl KeyPool {
     fn replace(&mut self, slot: usize) {
         let key = self.in_use[slot].key;
         // Half of the replaced keys are read now and then. The rest wait for the final reads. The
-        // keys alternate in pairs, so each half has both odd and even keys.
+        // workload `register` chooses values differently for odd and even keys, so the keys
+        // alternate in pairs: each half has both kinds.
         if key / 2 % 2 == 0 {
             self.idle.push_front(key);
             self.idle.truncate(IDLE_KEYS);

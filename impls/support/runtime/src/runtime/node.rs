@@ -1,5 +1,7 @@
 //! Starts a server node: opens its ports and its data folder, and connects the state machine to
 //! peers and clients.
+//!
+//! A *scripted* node runs on inputs from a harness instead, which also sets its clock.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
