@@ -1,6 +1,6 @@
 //! Checks one set for `crdt`, the checker of eventual consistency. Any read may be stale except a
-//! *final read*: one that begins after the updates have settled, or that the history marks as
-//! final.
+//! *final read*, which begins after the last update. `FinalReadRule` in `crdt.rs` chooses these
+//! reads, by the history's marks or by the time that replicas get to converge.
 //!
 //! Each element is checked against its own adds and removes. After `add 1; remove 1; add 1`, one
 //! after the other, a final read must have 1. If the remove overlaps the second add, a final read
