@@ -60,7 +60,7 @@ impl Paxos {
     /// because a recipe would not repeat the bug's mistakes.
     fn compacts_gradually(&self, config: &Config) -> bool {
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
-        is_correct && compaction::is_large(&self.store, config.limits())
+        is_correct && compaction::is_large_within(&self.store, config.limits())
     }
 
     /// Begins a snapshot once the log outweighs the previous snapshot, and copies a little of the
@@ -70,7 +70,8 @@ impl Paxos {
         if self.decided - self.snapshot.head >= due && !self.compactor.is_busy() {
             self.compactor.begin(self.decided, &self.store);
         }
-        let Some(snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
+        let limits = step.config.limits();
+        let Some(snapshot) = self.compactor.advance_within(&self.store, limits) else {
             return;
         };
 

@@ -148,7 +148,7 @@ impl Raft {
 
         // Gradual compaction records a recipe, which would not repeat the mistakes of a seeded bug.
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
-        if is_correct && compaction::is_large(&self.store, config.limits()) {
+        if is_correct && compaction::is_large_within(&self.store, config.limits()) {
             self.compact_gradually(most, step);
         } else if self.commit - self.log.base().index >= most {
             self.compact(unmarked(config.compact_keep), Vec::new(), step);
@@ -176,7 +176,8 @@ impl Raft {
         if since >= due && !self.compactor.is_busy() {
             self.compactor.begin(self.committed_head(), &self.store);
         }
-        let Some(mut snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
+        let limits = step.config.limits();
+        let Some(mut snapshot) = self.compactor.advance_within(&self.store, limits) else {
             return;
         };
 

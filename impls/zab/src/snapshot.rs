@@ -61,7 +61,7 @@ impl Zab {
         // Gradual compaction records a recipe, which would not repeat the mistakes of a seeded bug.
         let config = step.config;
         let is_correct = config.bug.is_none() && !COMPACTS_AT_ONCE.is_in(config.compact_keep);
-        if is_correct && compaction::is_large(&self.store, config.limits()) {
+        if is_correct && compaction::is_large_within(&self.store, config.limits()) {
             // The most transactions that the history should hold is also the least for which a
             // compaction begins.
             return self.compact_gradually(most, step);
@@ -113,7 +113,8 @@ impl Zab {
         if !self.compactor.is_busy() {
             self.compactor.begin(self.committed, &self.store);
         }
-        let Some(snapshot) = self.compactor.advance(&self.store, step.config.limits()) else {
+        let limits = step.config.limits();
+        let Some(snapshot) = self.compactor.advance_within(&self.store, limits) else {
             return;
         };
 

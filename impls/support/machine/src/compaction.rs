@@ -10,8 +10,11 @@
 //!   snapshot contains. The code that folds the records computes it with [`resolve`]. A server does
 //!   that on the thread that writes its checkpoints, and when it starts.
 
+mod server_limits;
+
 use std::collections::BTreeMap;
 
+pub use self::server_limits::is_large;
 use crate::later_bugs::HashedIfSet;
 use crate::limits::Limits;
 use crate::object::{Call, Key, Operation, Part, Store, Value};
@@ -31,7 +34,7 @@ const RECIPE: &[u8] = b"\0tribunal: apply the log\0";
 /// Returns whether a snapshot of the store takes more than one message. A *weight* is an
 /// approximate size in bytes. Models pass lowered `limits`, so that even a tiny store counts as
 /// large.
-pub fn is_large(store: &Store, limits: Limits) -> bool {
+pub fn is_large_within(store: &Store, limits: Limits) -> bool {
     store.part_count() as u64 * PART_WEIGHT > limits.weight(MESSAGE_WEIGHT_MAX)
 }
 
@@ -90,7 +93,7 @@ impl<H: Eq> Compactor<H> {
     }
 
     /// Copies some more keys, and returns the snapshot once it is complete.
-    pub fn advance(&mut self, store: &Store, limits: Limits) -> Option<Snapshot<H>> {
+    pub fn advance_within(&mut self, store: &Store, limits: Limits) -> Option<Snapshot<H>> {
         let draft = self.0.0.as_mut()?;
 
         // No key is ever deleted, so the store still has all that the snapshot needs.
@@ -206,7 +209,7 @@ mod tests {
                 store.call(&write(key, serial), 8, 10);
             }
             steps += 1;
-            if let Some(snapshot) = compactor.advance(&store, Limits::default()) {
+            if let Some(snapshot) = compactor.advance_within(&store, Limits::default()) {
                 break snapshot;
             }
         };
