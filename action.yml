@@ -7,7 +7,7 @@ inputs:
       The words after `tribunal`, such as `suite trial.toml`. Quotes group words, and no shell reads them.
       Without a command, the action only installs the program for later steps.
   version:
-    description: The release to install, such as 0.6.0. By default, the version of the action itself.
+    description: The release to install, such as 0.7.0. By default, the version of the action itself.
   archive:
     description: The path of a release archive, to install it instead of downloading one.
   artifact:

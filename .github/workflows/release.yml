@@ -1,4 +1,4 @@
-# A tag such as v0.6.0 builds the files of a release, tries them, and attaches them to a draft. A maintainer publishes it.
+# A tag such as v0.7.0 builds the files of a release, tries them, and attaches them to a draft. A maintainer publishes it.
 name: release
 on:
   push:

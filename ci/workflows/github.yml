@@ -14,7 +14,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       # Name the repository that you have Tribunal from. The action installs this release of it.
-      - uses: &tribunal OWNER_OF_TRIBUNAL/tribunal@v0.6.0
+      - uses: &tribunal OWNER_OF_TRIBUNAL/tribunal@v0.7.0
         with:
           command: suite trial.toml --shard ${{ matrix.shard }}/2
   # Joins the results of both, on the page of the workflow.

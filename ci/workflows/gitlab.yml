@@ -2,7 +2,7 @@
 stages: [trial, merge]
 variables:
   # Tribunal's wheel: a path in your repository, or the address at which you keep it.
-  TRIBUNAL_WHEEL: tools/tribunal-0.6.0-py3-none-manylinux2014_x86_64.manylinux_2_17_x86_64.whl
+  TRIBUNAL_WHEEL: tools/tribunal-0.7.0-py3-none-manylinux2014_x86_64.manylinux_2_17_x86_64.whl
 default:
   image: python:3-slim
   before_script:
