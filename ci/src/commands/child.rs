@@ -45,6 +45,15 @@ pub fn own_words(words: &[String]) -> &[String] {
     words.split(|word| word == "--").next().unwrap_or_default()
 }
 
+/// Returns whether a command line has a flag that takes a value, in any spelling: `--out DIR`,
+/// `--out=DIR`, `-o DIR` or `-oDIR`. Ask before adding such a flag, because the last one wins.
+pub fn has_flag(words: &[String], long: &str, short: &str) -> bool {
+    own_words(words).iter().any(|word| {
+        let name = word.split('=').next().unwrap_or_default();
+        name == long || word.starts_with(short)
+    })
+}
+
 /// Adds flags to a command line, before the user's test.
 pub fn add_flags(words: &mut Vec<String>, flags: impl IntoIterator<Item = String>) {
     let end = own_words(words).len();

@@ -138,14 +138,14 @@ fn error_position(
 
 /// Returns the first wrong field of an entry, with a description of the error.
 fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str, String)> {
-    let words = child::own_words(&entry.command).iter().map(String::as_str);
+    let words = child::own_words(&entry.command);
     let command = entry.command.first().map_or("", String::as_str);
     if !COMMANDS.contains(&command) {
         let known = COMMANDS.join(", ");
         let why = format!("expected a command, one of {known}, not `{command}`");
         return Some(("command", why));
     }
-    if words.clone().any(|word| word.starts_with("--format")) {
+    if words.iter().any(|word| word.starts_with("--format")) {
         let why = "expected no --format, because the suite reads the results itself";
         return Some(("command", why.to_owned()));
     }
@@ -154,9 +154,9 @@ fn check_entry(entry: &SuiteEntry, validate: Validator) -> Option<(&'static str,
         return Some(("command", said.trim_start_matches("error: ").to_owned()));
     }
     let seeds = entry.seeds.as_ref().map_or(1, |seeds| seeds.0.len());
-    if entry.seeds.is_some()
-        && (!["run", "crashes"].contains(&command) || words.clone().any(|word| word == "--seed"))
-    {
+    let takes_seed = ["run", "crashes"].contains(&command);
+    let has_seed = child::has_flag(&entry.command, "--seed", "-s");
+    if entry.seeds.is_some() && (!takes_seed || has_seed) {
         let why = "`seeds` is for `run` and `crashes` only, without `--seed`";
         return Some(("seeds", why.to_owned()));
     }
@@ -255,6 +255,10 @@ mod tests {
             (
                 entry("command = [\"check\", \"raft\"]\nseeds = \"1..3\""),
                 "s.toml:4:9: entry `a`: `seeds` is for `run` and `crashes` only",
+            ),
+            (
+                entry("command = [\"run\", \"raft\", \"--seed=3\"]\nseeds = \"1..3\""),
+                "s.toml:4:9: entry `a`: `seeds` is for `run` and `crashes` only, without `--seed`",
             ),
             (
                 entry("command = [\"run\", \"raft\"]\nseeds = \"3..1\""),

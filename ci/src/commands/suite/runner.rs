@@ -282,7 +282,7 @@ pub async fn run(
 /// Sends the runs of a command to the suite's folder, unless it names its own.
 fn add_out_folder(words: &mut Vec<String>, out: &Path) {
     let makes_runs = matches!(&*words[0], "run" | "crashes" | "replay" | "findings");
-    if makes_runs && !child::own_words(words).iter().any(|word| word == "--out") {
+    if makes_runs && !child::has_flag(words, "--out", "-o") {
         child::add_flags(
             words,
             ["--out".to_owned(), out.to_string_lossy().into_owned()],
@@ -459,6 +459,24 @@ async fn run_retrying(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_entry_keeps_its_own_folder_in_every_spelling() {
+        let with_folder = |command: &str| {
+            let mut words: Vec<String> = command.split(' ').map(str::to_owned).collect();
+            add_out_folder(&mut words, Path::new("suite"));
+            words.join(" ")
+        };
+
+        for flag in ["--out mine", "--out=mine", "-o mine", "-omine"] {
+            let command = format!("run raft {flag}");
+            assert_eq!(with_folder(&command), command);
+        }
+        assert_eq!(
+            with_folder("run . -- pytest -o log"),
+            "run . --out suite -- pytest -o log"
+        );
+    }
 
     #[test]
     fn every_seed_needs_a_verdict_even_if_none_must_meet_the_expectation() {
