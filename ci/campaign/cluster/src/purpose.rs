@@ -4,10 +4,12 @@
 pub enum Purpose {
     /// An ordinary run, which watches the logs and assertions of the nodes.
     Run,
-    /// A run for the command `crashes`, which records the nodes' file calls instead. Later runs
-    /// open the same disks.
+    /// A cluster of the command `crashes`, which tests recovery from power failures. That command
+    /// first records the nodes' file calls under load. From those, it builds the disks that a
+    /// power failure could have left, and starts a cluster on each.
     Crashes {
-        /// True if the thread that starts the nodes has its own mounts, although it has no virtual
+        /// True if the thread that starts the nodes has its own mount namespace. The host names of
+        /// the nodes can then be made to resolve. An ordinary run can do that only on a virtual
         /// network.
         has_private_mounts: bool,
     },

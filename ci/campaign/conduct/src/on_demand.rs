@@ -1,7 +1,11 @@
-//! Runs the load of `tribunal up`. It lasts until the user ends it, and has the faults that the
-//! user asks for. As in any run, the `Conductor` drives the phases and notes its observations in
-//! `course`. After the heal, it waits for the recovery (quiet), reads everything back, and compares
-//! the replicas (digests).
+//! Runs the load of `tribunal up`. That command starts a cluster and keeps it running, so that the
+//! user or a test suite can inject faults by hand, with further commands that come through a
+//! socket.
+//!
+//! As in any run, the `Conductor` drives the phases and notes its observations in `course`. Its
+//! field `running.live` is the handle on the nodes, and `live.run` the state that the clients
+//! share. Once the user ends the load, it heals all faults, waits for the recovery (quiet), reads
+//! everything back, and compares the replicas (digests).
 //!
 //! ```text
 //!   start ── up ── heal ── quiet ── final reads ── digests ── stop
@@ -52,7 +56,7 @@ struct SessionTasks {
     session: Arc<Session>,
     requests: JoinSet<()>,
     workers: Workers,
-    /// The errors from recording the notices of the nemesis.
+    /// The errors from writing the nemesis's events to the history.
     errors: UnboundedReceiver<anyhow::Error>,
 }
 
@@ -109,8 +113,8 @@ impl Conductor<'_> {
         }
     }
 
-    /// Serves requests until the user, a failure or a flood of messages between the nodes ends the
-    /// run.
+    /// Serves requests until the user or a failure ends the run. One such failure is a *flood*: the
+    /// nodes send each other messages without end.
     async fn take_requests(
         &mut self,
         socket: ControlSocket,
@@ -120,8 +124,9 @@ impl Conductor<'_> {
         let (live, session) = (Arc::clone(&self.running.live), Arc::clone(&tasks.session));
         let system = self.plan.system.clone();
         let flood = flood::await_flood(&system, self.folder);
-        // This future reads old data at nodes that restart with damaged files. It returns only with
-        // an error.
+        // The clients read mostly recent keys, and would miss damage to the files of older ones. So
+        // this future reads those when a node restarts with damaged files. It returns only with an
+        // error.
         let damage_reads = live.damage_reads.run_during_load(&live.run);
         tokio::pin!(flood, damage_reads);
 
@@ -164,7 +169,8 @@ impl Conductor<'_> {
 
     async fn end_session(&mut self, mut tasks: SessionTasks) -> anyhow::Result<()> {
         let session = &tasks.session;
-        // Record the user's part in the run: the faults marked as optional, and the failed tests.
+        // Record what the user has said through the socket: which faults need not take effect, and
+        // which of the user's own tests have failed. The verdict depends on both.
         self.course.orders = Some(session.orders());
         self.running.live.run.enter_phase(Phase::Heal);
 

@@ -1,11 +1,14 @@
-//! Names the time limit that a verdict rests on, with the key that raises it. A circuit breaker or
-//! a lease may outlast any default.
+//! Tells the user which time limit to raise, if a verdict rests on one. A correct system may need
+//! longer than any default, for example because it waits for a lease to run out or for a circuit
+//! breaker to close. So the text of the verdict gets advice such as "If the system may take longer,
+//! raise `limits.recovery`". A *key* is the place of that limit in the manifest or the campaign
+//! file.
 //!
-//! The key follows from the kind of a failure, and never from its text. A verdict rests on what the
-//! run observed, or on what the user declared. The names of services and tests, and the words of
-//! errors and logs, may only choose a hint. Two texts do count: a runtime's exact report of a
-//! crash, and `timed out` from a driver that has waited. `tests/wording.rs` changes the words, and
-//! expects the same verdicts.
+//! The key follows from the kind of a failure, and never from its text. That is a rule for all of
+//! this crate: a verdict rests on what the run observed, or on what the user declared. The names of
+//! services and tests, and the words of errors and logs, may only choose a hint. The two exceptions
+//! are a runtime's exact report of a crash, and `timed out` from a driver that has waited.
+//! `tests/wording.rs` changes the words, and expects the same verdicts.
 
 use std::collections::BTreeSet;
 
@@ -45,6 +48,7 @@ pub fn name_limits(checks: &mut [Check], plan: &Plan, course: &Course) {
     }
 }
 
+/// Returns the advice for a violation, as a sentence.
 fn describe_limit(check: &Check, plan: &Plan, course: &Course) -> Option<String> {
     let (recovery, settle) = (plan.recovery_limit(), plan.load.settle);
     Some(match check.kind {
@@ -64,14 +68,18 @@ fn describe_limit(check: &Check, plan: &Plan, course: &Course) -> Option<String>
 }
 
 /// Returns the key that raises the limit behind a check. `None` if more time would change nothing,
-/// or if the system itself has promised the limit.
+/// or if no key raises that limit.
 fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str> {
     use FailureKind::*;
 
-    // `Settlement::Stalled` means that reads which may lag were still wrong when their time was up.
+    // The kind of the failure decides first, and then the phase in which the run `waited` in vain.
     let key = match (&check.kind, &check.waited) {
+        // The system would not recover by itself, however long it had.
         (Some(NeedsOperator | NotHealed), _) => return None,
+        // A restarted node never got ready.
         (Some(NoRecovery), _) if !course.hung_nodes.is_empty() => "`limits.restart`",
+        // The system, or a part of it, did not work again in time. With `OwnLoad` and
+        // `SuiteLeftover`, its own clients or tests may be the cause.
         (
             Some(
                 NoRecovery | MinorityOutage | SilentNode | UnexplainedOutage | UnfinishedFinalReads
@@ -87,13 +95,16 @@ fn find_key(check: &Check, plan: &Plan, course: &Course) -> Option<&'static str>
         (_, Waited::Never) => return None,
 
         (Some(TestFailed(_)), _) => "`timeout` under [test]",
+        // Reads that may lag were still wrong when their time was up.
         (_, Waited::During(Phase::FinalReads)) if course.settlement == Settlement::Stalled => {
             "`limits.settle`"
         }
+        // The states that the replicas printed still differed.
         _ if check.checker == DIGEST && matches!(course.digests, Digests::StatesDiffer(_)) => {
             "`limits.settle`"
         }
         (_, Waited::During(Phase::Recovery | Phase::Digests)) => DEADLINE,
+        // Any other limit is the system's own promise, as that of a failure detector is.
         _ => return None,
     };
     // A built-in system has no manifest in which to raise a limit.

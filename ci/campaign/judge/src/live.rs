@@ -1,6 +1,14 @@
-//! Checks the history of a run while it is recorded, for linearizability or for regular sets. In a
-//! *regular* set, a read must have every element that was acknowledged before the read began. A
-//! violation can end the run early, but the verdict comes from the whole history after the run.
+//! Checks the history of a run while it is still growing. A violation can end the run early, but
+//! the verdict comes from the whole history after the run. `LiveChecker` has three jobs:
+//!
+//! 1. The *live check* follows the history event by event, on a thread of its own. That is possible
+//!    for linearizability, and for *regular* sets, in which a read must have every element that was
+//!    acknowledged before the read began.
+//! 2. `check_round` checks a round that has just ended. If there is a live check, it only consults
+//!    that. Otherwise it runs the workload's checker on the keys of the round.
+//! 3. `find_backlog` tells the run which reads to repeat, because they may lag and are not right
+//!    yet. A user's model can declare two such kinds. A *stale* read may return an old value, and
+//!    an *eventual* read must be right only some time after the last change.
 
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -66,7 +74,8 @@ pub struct LiveResult {
     pub lag: Duration,
     /// The number of keys for which the checker was too slow.
     pub given_up: usize,
-    /// The reason why the checker stopped early.
+    /// Set if the checker stopped early, at input that it cannot use. The text says what it
+    /// expected instead.
     pub ended: Option<String>,
     /// The violation with the earliest event.
     pub violation: Option<LiveViolation>,
@@ -209,8 +218,9 @@ impl LiveCheck for LiveChecker {
             self.spawn(property, header, recorder);
         }
 
-        // For any kind of set, a round only asks whether the live check has refuted a key.
-        // `RoundChecker` does just that for `Checker::Order`, so pass it that checker.
+        // With a live check, a round need not run a checker of its own. `RoundChecker` knows that
+        // only for `Checker::Order`, the check of linearizability. So pass it that for regular sets
+        // too.
         let judge = match self.property {
             Some(LiveProperty::RegularSets) => Judge::History(Checker::Order(Spec::Set)),
             _ => self.judge,
@@ -257,8 +267,8 @@ impl LiveCheck for LiveChecker {
         })
     }
 
-    /// Finds the keys whose reads may lag and are not right yet. With `suspects`, a model checks
-    /// only those keys.
+    /// Finds the keys whose reads may lag and are not right yet. `suspects` are the keys that
+    /// lagged at the last call, and a user's model checks only those.
     fn find_backlog(
         &self,
         suspects: Option<BTreeSet<Value>>,
@@ -272,6 +282,8 @@ impl LiveCheck for LiveChecker {
             let find = move || {
                 let mut history = History::open(&path)?;
                 let Some(model) = model else {
+                    // Registers under a weaker model lag if their last reads lack an acknowledged
+                    // write.
                     return Ok(Backlog {
                         keys: find_lacking_keys(&history),
                         responses: 0,
@@ -286,9 +298,13 @@ impl LiveCheck for LiveChecker {
     }
 }
 
-/// Marks the eventual reads since the last change as final. They are then checked as if the time in
-/// which they may be wrong were over. Earlier reads belong to the check after some scenario.
-/// Returns the number of their different responses, because a new response shows progress.
+/// Prepares this copy of the history for the question whether the eventual reads are right by now.
+///
+/// The checker accepts any response to an eventual read, unless the read is marked as final. So
+/// mark those since the last operation that changed something. Eventual reads before it were sent
+/// after some earlier round, and say nothing about the present.
+///
+/// Returns the number of different responses to the marked reads, because a new one shows progress.
 fn mark_eventual_reads(history: &mut History, model: &ModelSpec) -> usize {
     let mut responses = BTreeSet::new();
     for place in (0..history.events.len()).rev() {
@@ -331,6 +347,7 @@ pub fn combine(live: &LiveResult, check: Check) -> Check {
                 FailureKind::CheckerContradiction.because(why),
             )
         }
+        // The final check gave up, so report the live check's violation, without a counterexample.
         (Conclusion::Unknown, Some(violation)) => time_limit::refute_undecided(&check, violation),
         _ => check,
     }
@@ -348,6 +365,13 @@ pub fn check_early_end(course: &Course, others: &[Check]) -> Option<Check> {
 }
 
 /// Checks events until the recorder closes. `violated` is set at the first violation.
+///
+/// The checker buffers events, and a *flush* makes it check them all. Each pass through the loop
+/// either hands it one event or flushes it. A flush comes:
+///
+/// - When `next_flush` has passed, even if more events are queued.
+/// - When a round is waiting (`is_awaited`), and the queue is empty.
+/// - When the recorder has closed.
 fn check_events(
     mut checker: EventChecker,
     events: &Receiver<Event>,
@@ -357,15 +381,17 @@ fn check_events(
     let (mut next_flush, mut index, mut is_over) = (Instant::now(), 0, false);
     while !is_over {
         let is_awaited = shared.lock().is_awaited;
-        // Take events until a flush is due. While a round is waiting, drain the queue and flush at
-        // once.
         let received = match next_flush.checked_duration_since(Instant::now()) {
+            // Drain the queue without waiting.
             _ if is_awaited => events.recv_timeout(Duration::ZERO),
+            // Wait only briefly, to notice a round that begins to wait.
             Some(pause) => events.recv_timeout(pause.min(FLUSH_INTERVAL)),
+            // A flush is due. Act as if the queue were empty, which leads to one below.
             None => Err(RecvTimeoutError::Timeout),
         };
         let has_caught_up = is_awaited && received.is_err();
         let result = match received {
+            // There is no event, and no reason to flush yet.
             Err(RecvTimeoutError::Timeout) if !is_awaited && Instant::now() < next_flush => {
                 continue;
             }

@@ -1,8 +1,16 @@
-//! Describes an outage: the system did not serve by [the recovery rule](tribunal_record::recovery),
-//! or a node never got ready again. [The rules](crate::rules) say what excuses an outage.
+//! Writes the line `liveness` of a run's report. If the system did not serve when it had to, that
+//! is an *outage*, and this file classifies and describes it. [The rules](crate::rules) then decide
+//! whether something excuses it, such as an overloaded host. For that, each violation states the
+//! time in which the run `Waited` in vain.
 //!
-//! A *lapse* is a kind of operation that failed for longer than the recovery limit. The run records
-//! it as its `breakdown`. A cluster is `stuck` if it did not serve after the last heal.
+//! The run's `course` records an outage in one of three ways:
+//!
+//! - `survivors`: the remaining nodes did not serve while a minority was down.
+//! - `stuck`: the cluster did not serve after the last heal.
+//! - `breakdown`, with a *lapse*: a kind of operation failed for longer than the limit of
+//!   [the recovery rule](tribunal_record::recovery), although no fault was in place.
+//!
+//! In a system of several services, only some nodes get clients: the first `client_nodes()`.
 
 use serde_json::json;
 use tribunal_nemesis::{Node, node_name};
@@ -26,9 +34,9 @@ use super::edges::NodeEdges;
 pub enum Outage {
     /// The remaining nodes did not serve while a minority was down.
     WithoutMinority,
-    /// The heal has done its part, but nodes that it restarted never got ready.
+    /// A restarted node never got ready, and neither computes nor logs. Nothing else is wrong.
     HungNode,
-    /// A node failed its probe after the heal, or kept exiting.
+    /// Any other node that failed its probe after the heal, or kept exiting.
     UnreadyNode,
     /// No node served.
     Total,
@@ -63,7 +71,8 @@ impl Outage {
 
         let (lapse, workload) = (course.lapse()?, plan.load.workload);
         // An operation is known to work if it nearly always did before the faults. That does not
-        // apply to the user's own operations or specification.
+        // hold for a user's own operations or specification. The run does not know their meaning,
+        // so such an operation may rightly begin to fail, as the data changes.
         let is_known = lapse.was_reliable && !workload.has_own_operations() && !workload.is_own();
         Some(match lapse.kind {
             _ if lapse.is_total => Outage::Total,
@@ -98,8 +107,8 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     };
 
     if let Some(recovered) = course.recovered {
-        // Say "responded" for a protocol that runs a fresh instance for each key, because its probe
-        // reaches none of them.
+        // Some protocols decide only one thing, so each key gets a fresh *instance* of them. The
+        // probe reaches no instance, and shows only that the node is up. Say "responded" then.
         let has_instances = (system.info.own_protocol()).is_some_and(|(_, it)| it.has_instances);
         let served = if has_instances { "responded" } else { "served" };
         let mut about = format!("{served} {} {since}", HumanTime(recovered));
@@ -154,7 +163,7 @@ fn check_recovery(course: &Course, system: &SystemPlan, edges: &NodeEdges) -> Op
     Some(Check::invalid(LIVENESS, about, witness, why.clone(), waited).saying(says))
 }
 
-/// Returns the services of these nodes, if the system is a stack.
+/// Returns the services of these nodes, if the system has named services.
 fn service_names(system: &SystemPlan, nodes: &[Node]) -> Option<Vec<String>> {
     let stack = system.info.stack()?;
     let services = nodes.iter().filter_map(|node| stack.service_of(*node));
@@ -163,8 +172,8 @@ fn service_names(system: &SystemPlan, nodes: &[Node]) -> Option<Vec<String>> {
     Some(names)
 }
 
-/// Returns whether some nodes hang after a restart, and account for every unhealed fault, with no
-/// crash.
+/// Returns whether some nodes hang after a restart, and nothing else is wrong. Each hung node
+/// leaves one entry in `unhealed`. So equal counts mean that no other heal has failed.
 fn hangs_in_recovery(course: &Course) -> bool {
     let hung = course.hung_nodes.len();
     hung > 0 && course.exits.is_empty() && course.healing.unhealed.len() == hung

@@ -1,13 +1,21 @@
-//! The outcome of comparing the replicas after the heal.
+//! The outcome of comparing the replicas at the end of a run, when all of them should hold the same
+//! data. There are three ways to compare them:
+//!
+//! | the nodes | valid | invalid | unknown |
+//! |---|---|---|---|
+//! | report a position in their log and a *digest*, a hash of their state | `Equal` | `Different`, usually `Behind` | `Apart` |
+//! | are read by clients | `Agree` | `Disagree` | |
+//! | print their state with the manifest's `digest` command | `Agree` | `StatesDiffer` | `NotCompared` |
 
 use std::path::PathBuf;
 
 use serde::Serialize;
 
+/// The position and the digest that a node reports.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Replica {
     pub node: String,
-    /// The position up to which the replica has applied decisions.
+    /// The position in the log up to which the replica has applied entries.
     pub applied: u64,
     pub digest: u64,
 }
@@ -43,9 +51,9 @@ pub enum Digests {
     Skipped,
     /// The system does not report digests, or has a single node.
     NothingToCompare,
+    /// All replicas have the same position and the same digest.
     Equal(Vec<Replica>),
-    /// This many nodes give clients the same responses or print the same state. Used for systems
-    /// without positions.
+    /// This many nodes give clients the same responses, or print the same state.
     Agree(usize),
     /// Two nodes responded differently although they had time to agree. The text gives their
     /// responses.
@@ -54,8 +62,10 @@ pub enum Digests {
     Different(Replica, Replica),
     /// A node made no progress while others did.
     Behind(ReplicaLag),
-    /// The replicas did not reach the same position, and this many nodes were silent.
+    /// The replicas did not reach the same position, so their digests cannot be compared. The
+    /// number counts the nodes that did not report.
     Apart(Vec<Replica>, usize),
+    /// Two nodes printed different states, which no longer change.
     StatesDiffer(StateDifference),
     /// The printed states prove nothing, for this reason.
     NotCompared(String),

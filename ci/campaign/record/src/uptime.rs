@@ -1,7 +1,15 @@
-//! Measures the time in which the cluster served during the load, and decides whether faults
-//! explain its outages.
+//! Measures for how much of the load the cluster served. A cluster that was down most of the time
+//! has hardly been tested, even if the faults are to blame. The run then extends its load. If that
+//! does not help, the verdict is unknown.
 //!
-//! A fault explains an outage from its beginning until the cluster has had time to recover from it.
+//! An *outage* is a time in which clients tried and no operation succeeded. A fault *explains* an
+//! outage from its own beginning until the cluster has had time to recover from it. Unexplained
+//! outages are listed separately, because they may be a bug.
+//!
+//! An outage counts as down time unless it is one of these:
+//!
+//! - a short one away from any fault, such as a garbage collection;
+//! - an explained one, in a run that expects outages under its faults; see `LoadUptime::measure`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -36,7 +44,7 @@ pub type Span = Range<Duration>;
 #[derive(Clone, Debug)]
 pub struct LoadUptime {
     pub load: Duration,
-    /// The lengths of the outages that met a fault, or that lack an explanation.
+    /// The lengths of the outages that count as down time.
     pub outages: Vec<Duration>,
     /// The parts of the outages that no fault explains.
     pub unexplained: Vec<Span>,
@@ -86,9 +94,10 @@ impl LoadUptime {
 
         let causes = OutageCauses::new(plan, meter, faults);
         for outage in meter.outages_in(load) {
-            // A system of several services rightly serves nothing while its only database is away.
-            // *Paced* faults each wait until the cluster serves again, and then take it down at
-            // once.
+            // Two sorts of run are down for much of the time by design, so their explained outages
+            // do not count. A system of several services rightly serves nothing while its only
+            // database is away. In a *paced* run, each fault waits only until the cluster serves
+            // again, and then takes it down at once.
             let expects_outages = plan.system.info.is_composed() || plan.is_paced();
             if expects_outages && causes.unexplained_part(&outage).is_none() {
                 continue;
@@ -178,7 +187,8 @@ impl OutageCauses {
 
 /// Returns how long after a heal the cluster may still be down because of the fault.
 fn time_to_recover(plan: &Plan) -> Duration {
-    // With paced faults, the check between faults has already enforced the limit.
+    // A paced run waits for the cluster after each heal, and fails if that takes longer than the
+    // recovery limit. So any shorter time is fine.
     if plan.is_paced() {
         return plan.recovery_limit();
     }
@@ -192,7 +202,8 @@ fn time_to_recover(plan: &Plan) -> Duration {
         .max(plan.faults.slowest_start())
 }
 
-/// Returns a time to recover that is longer than the campaign's, as advice for the user.
+/// Returns a longer `--recovery` than the run's, as advice for the user. Only random faults have
+/// that flag.
 fn better_recovery(plan: &Plan) -> Option<Time> {
     if !plan.faults.is_drawn() {
         return None;

@@ -1,4 +1,8 @@
-//! The purpose of a run of a soak.
+//! The reason why a soak has chosen a run. That decides what the soak learns from the run
+//! afterwards.
+//!
+//! A soak looks for rare trigger points, such as the rename of a snapshot that a node has received.
+//! It remembers the conditions that led to each, and repeats them to inject a fault just there.
 
 use tribunal_report::moments::MomentLead;
 
@@ -9,10 +13,14 @@ pub enum Intent {
     Opening,
     /// A run with random faults.
     Blind,
-    /// A run that keeps one node away for longer and longer, to see what it does on its return.
+    /// A run that looks for trigger points. It kills, pauses or cuts off one node several times,
+    /// each time for longer, to see what the node does on its return. The `Ladder` has the node,
+    /// the fault and the times.
     Explore(Ladder),
-    /// A run with large sizes or a long cut, which no targeted run repeats.
+    /// A run with very much data, or with a cut that lasts a minute. The soak does not try to
+    /// repeat its conditions.
     Stretch,
-    /// A targeted run: it repeats this lead, and injects faults at the moments that followed it.
+    /// A run that injects faults at trigger points. The `MomentLead` has the conditions that it
+    /// repeats to reach them: a node, a load, and perhaps an outage.
     Aim(MomentLead),
 }

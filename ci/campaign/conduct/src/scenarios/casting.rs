@@ -1,9 +1,12 @@
-//! Prepares a turn of a generated scenario: gathers the facts from which its script is written, and
-//! waits for the right time to begin. A *turn* is one round of a scenario at one service or at one
-//! *edge*, the connections from one service to another. `LiveStage` carries out scripts on the
-//! running cluster.
+//! Fits a round of a generated scenario to the running system, as one casts the roles of a play.
+//! These methods of `LiveStage`, which carries out scripts on the cluster, do two things:
 //!
-//! Here, a *call* is a node's system call on a file, and a *suite* is the user's test command.
+//! - They gather the facts from which the round's script is written: whether there is a leader, and
+//!   which system calls the nodes make on their files. Here, a *call* is always such a system call.
+//! - They wait for the right time for a fault: a steady leader, a request, or a write.
+//!
+//! An `Attempt` is a scenario at one place, such as one service, and a *turn* is one of its rounds.
+//! A *suite* is the user's test command.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,16 +29,17 @@ use super::LiveStage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The time for which traffic is measured: tokio's shortest sleep. A fault that waits for a node to
-/// receive a write must come before the node is done with that write.
+/// The time for which `await_part_in_write` looks for data that reaches a node. The fault that
+/// follows must come before the node is done with that write, so this is tokio's shortest sleep.
 const FORWARDING_TIME: Duration = Duration::from_millis(1);
 
 /// The range of the pause before a round, in milliseconds. Clients wait while a round is checked.
-/// They all come back at once, to catch up with their rate.
+/// They all come back at once, to catch up with their rate, and the pause lets that burst pass.
 const CALM_MS: Range<u64> = 15..40;
 
-/// The time to wait for a leader. The system has just served, but its probe may also wait until the
-/// leader has a possible successor. A probe that has never passed gets the shorter time.
+/// The time to wait for a leader. The system has just served, so it has one. But some leader probes
+/// pass only once another node is fit to take over, which can take longer. A probe that has never
+/// passed gets the shorter time.
 const LEADER_WITHIN: Duration = Duration::from_secs(10);
 const FIRST_LEADER_WITHIN: Duration = Duration::from_secs(2);
 
@@ -53,7 +57,8 @@ const ELECTION: Duration = Duration::from_secs(2);
 const RARE_FACTOR: usize = 3;
 
 /// The rate from which a call is frequent. At this rate, a fault that waits for a few calls comes
-/// within two seconds. At most ten calls a second are counted for each node.
+/// within two seconds. The disk of a node counts at most ten calls a second, so this must stay
+/// lower.
 const FREQUENT_PER_SECOND: f64 = 3.0;
 
 /// The step between the offsets of faults in a test suite. Steps of the golden ratio spread any
@@ -84,6 +89,7 @@ async fn await_steady<F: Future<Output = Option<Node>>>(
 }
 
 impl LiveStage<'_> {
+    /// Generates the steps of one turn. `label` and `turn` seed its random choices.
     pub(super) async fn write_steps(
         &self,
         attempt: &Attempt,
@@ -122,8 +128,8 @@ impl LiveStage<'_> {
         }
     }
 
-    /// Returns the order in which the steps of a round choose nodes for `any`. Each turn begins one
-    /// place later in it.
+    /// Returns the order in which the steps of a round choose nodes for the target `any`. Each turn
+    /// begins one place later in it.
     pub(super) fn node_order(&self, label: &str, turn: usize) -> NodeOrder {
         let mut nodes = self.load.live.nodes();
         nodes.shuffle(&mut stream(self.load.plan.seed, label));
@@ -136,9 +142,10 @@ impl LiveStage<'_> {
         Duration::from_millis(rng.random_range(CALM_MS))
     }
 
-    /// Returns another `--file` pattern for a fault that waits for a call on certain files. That
-    /// happens only if every earlier wait for that call on those files was in vain. The new pattern
-    /// matches the files that get the call most rarely.
+    /// Finds other files for a fault whose trigger point never comes. Say that it waits for a
+    /// rename of `snapshot`, and all earlier faults with that trigger point waited in vain. This
+    /// returns the `--file` pattern of the files that are renamed most rarely. `None` keeps the
+    /// fault's files.
     pub(super) fn find_other_files(&self, fault: &ScheduledFault) -> Option<String> {
         let mut earlier = self.load.nemesis.reports();
         earlier.retain(|it| (it.after, &it.file) == (fault.after, &fault.file));
@@ -225,9 +232,9 @@ impl LiveStage<'_> {
         times
     }
 
-    /// Waits for the trigger point of the next fault. In a test suite, that is the first request
-    /// after an offset, which differs each time. Returns false if the suite is seen to send no
-    /// request.
+    /// Waits until the clients are at work, so that the next fault meets a request. A workload only
+    /// needs the time `calm`. With a suite, wait for its first request after an offset, which
+    /// differs each time. Returns false if the suite is seen to send no request.
     pub(super) async fn await_traffic(&mut self, calm: Duration) -> bool {
         let tests = match self.load.tests {
             Some(tests) if !self.layout.has_workload => tests,

@@ -1,10 +1,21 @@
 //! Divides the time of a load among the generated scenarios. A *turn* is one round of a scenario,
 //! and a *pass* goes once through all scenarios.
 //!
-//! A turn's `Rank` says how strong its claim to time is. `Essential` is the first crash or failover
-//! at a service, and `First` is the first turn of another scenario. `Spare` turns only fill time
-//! that is left. `Closing` turns restart the nodes at the end of the load, and `Last` turns come
-//! after all requests.
+//! A load has a planned `length`, and a `limit` by which its first pass should end. With `--time`,
+//! both are that time. Without it, they are typically 20 s and 100 s. The *reserve* is set aside
+//! for the restarts that close the load. A turn's `Rank` says until when it may begin:
+//!
+//! | rank | turns | may begin until |
+//! |---|---|---|
+//! | `Essential` | the first crash or failover at a service | `limit` less the reserve |
+//! | `First` | the first turn of another scenario | the same |
+//! | `Walk`, `Basic`, `Further` | the walk, and the other planned turns | the same |
+//! | `Spare` | repetitions that fill the time | `length` less the reserve |
+//! | `Closing` | the closing restarts | a little after `limit` |
+//! | `Last` | faults on a job queue, after which clients send nothing | any time |
+//!
+//! Without `--time`, the first two ranks are *guaranteed*: they are played however late it is. A
+//! soak can end that guarantee for `First`, with `most`.
 
 use std::time::Duration;
 
@@ -23,8 +34,8 @@ const RANDOM_MAX: Duration = Duration::from_secs(20);
 /// The time of the closing restarts, as a number of average turns.
 const CLOSING_TURNS: u32 = 2;
 
-/// The time by which a stall at the last moment may overrun the budget. The closing restarts still
-/// follow it.
+/// The time after `limit` in which the closing restarts may still begin. The turn before them may
+/// have begun at the last moment, and paused nodes for some seconds.
 const CLOSING_GRACE: Duration = Duration::from_secs(8);
 
 pub struct TimeBudget {
@@ -69,7 +80,7 @@ impl TimeBudget {
     }
 
     /// Returns the longest time for which a scenario may wait for a failover. A turn that has begun
-    /// may use half of the reserve.
+    /// may run into the reserve, but must leave half of it to the closing restarts.
     pub fn time_for_waits(&self) -> Duration {
         if self.is_guaranteed(self.rank) {
             return Duration::MAX;
@@ -133,6 +144,7 @@ impl TimeBudget {
         walked + self.mean_turn() <= self.limit / 2 && needed <= self.time_left_for(Rank::Walk)
     }
 
+    /// Begins the random faults of a pass. Returns their time, or `None` if too little is left.
     pub fn time_for_random(&mut self, pass: u64) -> Option<Duration> {
         self.rank = if pass == 0 { Rank::First } else { Rank::Spare };
         let left = self.time_left_for(self.rank);
