@@ -1,10 +1,17 @@
-//! Splits a campaign into several runs if its scenarios ask for fresh nodes: one run for each round
-//! of such a scenario, and one for each sequence of other scenarios.
+//! Splits a campaign into several runs if a scenario has `fresh = true`, which gives each round new
+//! nodes. New nodes have none of the earlier writes, so they need a history of their own, and with
+//! it a run.
 //!
-//! New nodes have none of the earlier writes, so they need a history of their own.
+//! A `Script` is the steps of one scenario, and a `Playlist` is all of them. With the scripts A, B
+//! and C, of which only C is fresh and has two rounds, there are three runs: A and B together, C,
+//! and C again. That is one *pass*.
 //!
-//! A *script* holds the steps of one scenario, and a *playlist* is the list of a campaign's
-//! scripts.
+//! The caller makes the runs, with `next_plan` and `add` in turn. It stops when a run decides the
+//! verdict, or when none is left. Only one run keeps its folder, usually the last, and `sum_up`
+//! adds the others' totals to its report.
+//!
+//! A round is *met* if all its steps were completed in time. Otherwise it has *missed* a step, and
+//! is usually tried again.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -18,12 +25,13 @@ use tribunal_scripts::playlist::RoundCount;
 use tribunal_scripts::{Playlist, Script};
 use tribunal_terminal::exit::Conclusion;
 
-/// The progress through those runs. A *pass* goes through all scripts once.
+/// The progress through those runs.
 pub struct FreshRuns<'a> {
     plan: &'a Plan,
     playlist: &'a Playlist,
     /// The scripts that are left in this pass, in groups that share their nodes.
     groups: VecDeque<&'a [Script]>,
+    /// The met and missed rounds of the current group.
     count: RoundCount,
     finished_passes: u32,
     runs: u64,
@@ -55,10 +63,14 @@ impl<'a> FreshRuns<'a> {
     /// Returns the plan of the next run, or `None` if all passes are done or the time is up.
     pub fn next_plan(&self, elapsed: Duration) -> Option<Plan> {
         let time = self.plan.time;
-        // Without `--time`, the time can grow, and the number of passes ends the campaign. With it,
-        // passes go on until the time is up.
-        let has_all_passes = time.can_grow && self.finished_passes >= self.playlist.repeat.max(1);
-        if has_all_passes || self.runs > 0 && elapsed >= time.limit() {
+        // Without `--time`, the number of passes ends the campaign. With it, passes go on until the
+        // time is up.
+        let has_time_flag = !time.can_grow;
+        let has_all_passes = !has_time_flag && self.finished_passes >= self.playlist.repeat.max(1);
+        // The limit is `--time`, or else the time that a soak gives this campaign. The first run is
+        // made in any case.
+        let is_time_up = self.runs > 0 && elapsed >= time.limit();
+        if has_all_passes || is_time_up {
             return None;
         }
 
@@ -67,7 +79,8 @@ impl<'a> FreshRuns<'a> {
             scripts[0].rounds = 1;
         }
         let mut plan = self.plan.with_playlist(Playlist::new(scripts), None);
-        if !time.can_grow {
+        if has_time_flag {
+            // The new run lasts as long as its rounds need, but at most for the rest of `--time`.
             plan.time.most = time.length.0.saturating_sub(elapsed);
         }
         // With the same seed, a step such as `victim = any` would always choose the same node.
@@ -75,7 +88,8 @@ impl<'a> FreshRuns<'a> {
         Some(plan)
     }
 
-    /// Counts a finished run. Returns whether it decides the verdict of all runs.
+    /// Counts a finished run. Returns `true` if it decides the verdict, so that no further run is
+    /// to be made.
     pub fn add(&mut self, report: &RunReport, elapsed: Duration) -> bool {
         let met = count_met(&report.rounds);
         self.runs += 1;
@@ -83,7 +97,8 @@ impl<'a> FreshRuns<'a> {
         self.rounds.missed += (report.rounds.len() - met) as u32;
         report.scenarios.iter().for_each(|it| self.add_scenario(it));
 
-        // Every scenario has had its rounds, so the time may cut a further pass short.
+        // After the first pass, every scenario has had its rounds. A run that the time limit has
+        // cut short is then no problem.
         if self.finished_passes > 0 && elapsed >= self.plan.time.limit() && lacks_only_steps(report)
         {
             return false;
@@ -92,7 +107,8 @@ impl<'a> FreshRuns<'a> {
         let script = &self.groups[0][0];
         let is_missed = script.is_fresh && report.rounds.iter().any(|it| it.missed_step.is_some());
         // A fresh round that only missed a step is tried again. Any other problem is decisive.
-        if report.verdict != Conclusion::Valid && !(is_missed && lacks_only_steps(report)) {
+        let can_retry = is_missed && lacks_only_steps(report);
+        if report.verdict != Conclusion::Valid && !can_retry {
             return true;
         }
         self.count.add(script, met > 0);
@@ -110,7 +126,7 @@ impl<'a> FreshRuns<'a> {
     fn add_scenario(&mut self, new: &ScenarioReport) {
         match self.scenarios.iter_mut().find(|it| it.name == new.name) {
             Some(known) if known.result == ScenarioResult::Reached => known.times += new.times,
-            // Until a scenario has been reached, its latest result counts.
+            // A scenario is reached once a round is met. Until then, its latest result counts.
             Some(known) => known.clone_from(new),
             None => self.scenarios.push(new.clone()),
         }
@@ -125,7 +141,8 @@ impl<'a> FreshRuns<'a> {
         }
     }
 
-    /// Adds the results of all other runs to the report of the run that is kept.
+    /// Adds the results of all other runs to the report of the run that is kept. Makes a valid
+    /// verdict unknown if the rounds ended early.
     pub fn sum_up(self, report: &mut RunReport, is_interrupted: bool) {
         // The sums include this report's own rounds.
         let met = count_met(&report.rounds);

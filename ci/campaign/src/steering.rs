@@ -1,75 +1,56 @@
-//! Chooses the runs of a soak from the trigger points that it has seen.
+//! Chooses each run of `tribunal soak`, and learns from it afterwards. The soak calls
+//! `Steering::choose` and `Steering::learn` in turn.
 //!
-//! The code calls a trigger point a *moment*: a kind of file operation or log line, with numbers
-//! and ids masked. An *aimed* run targets moments, and a *blind* run has random faults. A *lead* is
-//! the load and the faults that led to a moment, and a *situation* is a lead together with its
-//! moments. An *attack* repeats a lead, with faults at its moments.
+//! A fault at a random time almost never hits the milliseconds in which a node installs a snapshot.
+//! So a soak works like a fuzzer. For example:
 //!
-//! A *swarm* draws other random options for each run. A *ladder* is a series of ever longer outages
-//! of one node. A *drill* kills a node many times at the same few moments, such as a *rollover* to
-//! a new segment of its log. A *shard* is one of several parts of a soak that run side by side.
+//! 1. One run keeps n3 down for 12 s under full load. On its return, n3 creates `snap/tmp*`, which
+//!    no node has done before.
+//! 2. The soak remembers that file operation as a trigger point, which the code calls a *moment*.
+//!    It also remembers the *lead*: the node, the load and the outage that led there.
+//! 3. A later run repeats the lead, and kills n3 just as it creates that file.
+//! 4. The recovery from that kill may show further moments, which later runs target in turn.
 //!
-//! ```text
-//!   blind run ──┐                    ┌── the most promising situation, again,
-//!               ├── moments, and ────┤    with faults at its untried moments
-//!   long outage ┘   their leads      └─────────────<── new moments ──┘
-//! ```
+//! A moment is a kind of file operation or log line, with numbers and ids masked. Mallory (Meng et
+//! al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults in a similar way, by feedback
+//! from an instrumented program.
 //!
-//! A soak begins with its *opening*, which is the run of `tribunal run`. Unless that run has all
-//! kinds of fault, it is repeated while it reaches scenarios that were missing. After that, the
-//! soak cycles through the kinds of run in `ROUND`, three of which only walk. A short soak limits
-//! the opening, and then begins with the walk and the aimed runs.
+//! # The kinds of run
 //!
-//! | kind of run | faults |
+//! | run | what it does |
 //! |---|---|
-//! | blind | random, with the options of a swarm |
-//! | walking | the scenario `walk`, with the usual options and new parameters in each round |
-//! | exploring | one node is unreachable for 1 to 75 s, under up to 10,000 operations a second |
-//! | aimed | repeats the leads of rare moments, and injects up to 12 faults there |
+//! | opening | the same as `tribunal run` |
+//! | blind | random faults, with a workload, load and settings that the `Swarm` varies |
+//! | walk | only the scenario `walk`, with new parameters in each round |
+//! | explore | step 1: keeps one node away for 1 to 75 s, under up to 10,000 operations a second |
+//! | aim | step 3: injects up to 12 faults at the moments of one lead, rare and untried ones first |
+//! | drill | kills a node many times at common moments, such as the start of a new log segment |
+//! | stretch | a very large state, very large values, or a minute-long silent cut |
 //!
-//! The opening gets a third of the soak's time, or a minute. If a node creates a new kind of file
-//! when it returns from an outage, the writes and syncs that follow are targets too, even if they
-//! are common elsewhere.
+//! A soak begins with its opening; see `advance_opening`. After that it repeats the order in
+//! `CYCLE`, and inserts a stretch whenever one is due. A turn that has nothing to do goes to a
+//! blind run.
 //!
-//! This module only writes ordinary plans, scripts and schedules, so a replay needs nothing that the soak
-//! has learnt.
+//! A blind run has one to six kinds of fault, and 1, 3 or 6 times the usual number of clients. Its
+//! rate is 500, 2,000 or 10,000 operations a second, and 500 with large values.
 //!
-//! Mallory (Meng et al., CCS 2023) and CrashFuzz (Gao et al., ICSE 2023) steer faults by feedback from
-//! an instrumented program. Here the feedback is the calls on files and the lines of logs.
+//! All runs are variations of the *usual* plan, which the user's options give. They are ordinary
+//! plans, scripts and schedules, so a replay needs nothing that the soak has learnt.
 //!
-//! Rare moments come first, and pairs of moment and fault that were never tried. The file
-//! operations that occur under the plain load are tried at every node, and again while a node
-//! catches up. A new moment in the recovery from an aimed fault is aimed at in turn; that run also
-//! repeats the first fault, which may be of another kind. When only tried pairs are left, blind
-//! runs take two of three turns from the aimed ones.
+//! # Limits
 //!
 //! A soak does not target log lines that it saw only once, files that end in `.pid` or `.lock`, or
 //! events that need another fault, such as a full disk. Where system calls cannot be intercepted,
 //! it targets only log lines. With `--time`, it leaves out the faults that would keep a node down
 //! for too long to fit.
 //!
-//! A blind run has one to six kinds of fault, and 1, 3 or 6 times the usual number of clients. Its
-//! rate is 500, 2,000 or 10,000 operations a second, and 500 with large values.
-//!
-//! The three *stretches* need more data or time than a usual run has. A slow system gets less data.
-//! If a system needs all its nodes, the node restarts after the writes instead of missing them.
-//!
-//! - `large-state`: a node misses 200,000 new keys, and must catch up under load over a link with
-//!   50 ms of delay. This finds a replica that gets snapshot after snapshot, and never the log.
-//! - `large-values`: a node misses 100 MB in values of 256 KiB. This finds a message that exceeds a
-//!   limit, and is never sent.
-//! - `silent-cut`: a node loses all packets for 62 s. Ten seconds later, as many other nodes are
-//!   killed as the contract allows, and the rest must serve. This finds connections that wait for
-//!   TCP's next retransmission.
-//!
 //! | module | holds |
 //! |---|---|
 //! | `sightings` | the moments of a finished run, by their leads |
 //! | `learning` | adds these moments to the soak's memory |
 //! | `ranking` | the pairs of moment and fault that are most worth a try |
-//! | `drills` | common moments that need many kills: rollovers, and the syncs of a catch-up |
-//! | `ladder` | outages that grow longer until they show something new |
-//! | `stretches` | a large state, many large values, and a long silent cut |
+//! | `drills`, `stretches` | the scripts of those runs |
+//! | `ladder` | a *ladder*: one or two exploring runs with longer and longer outages of one node |
 //! | `overhead` | the time of runs outside their load, which decides how long a load is |
 //! | `intent`, `pace`, `schedules` | the purpose of a run, its times, and its faults |
 
@@ -125,7 +106,7 @@ enum Turn {
     Blind,
     Explore,
     Aim,
-    /// Becomes a blind turn if the soak has no scripts.
+    /// Becomes a blind turn if the soak cannot play the scenario `walk`.
     Walk,
     /// Becomes an aimed turn if no such drill is waiting.
     Drill(DrillKind),
@@ -133,7 +114,7 @@ enum Turn {
 
 /// The order that the runs of a soak repeat. Blind runs cover everything that no moment leads to:
 /// the other kinds of fault and of workload, and faults on many nodes.
-const ROUND: [Turn; 13] = [
+const CYCLE: [Turn; 13] = [
     Turn::Blind,
     Turn::Explore,
     Turn::Aim,
@@ -149,26 +130,28 @@ const ROUND: [Turn; 13] = [
     Turn::Walk,
 ];
 
-/// The turns that come first if the time after the opening is too short for a whole round.
-const SHORT_ROUND: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk];
+/// The turns that come first if the time after the opening is too short for a whole cycle.
+const SHORT_CYCLE: [Turn; 4] = [Turn::Walk, Turn::Explore, Turn::Aim, Turn::Walk];
 
 /// The opening gets the soak's time divided by this, but at least `OPENING_MIN`, which is the
 /// length of a quick system's default run.
 const OPENING_DIVISOR: u32 = 3;
 const OPENING_MIN: Duration = Duration::from_secs(60);
 
-/// If the top-ranked attack has only pairs of moment and fault that were tried before, it gets one
-/// aimed turn in this many. Blind runs get the others.
+/// Once even the best aimed run would only repeat faults that were tried at their moments before,
+/// it gets one aimed turn in this many. Blind runs get the others.
 const REPETITION_PERIOD: usize = 3;
 
-/// One of this many blind runs has scripts. The others have more time for random faults.
+/// One in this many blind runs also plays the built-in scenarios. The others have more time for
+/// random faults.
 const SCRIPT_PERIOD: usize = 3;
 
 /// The length of a walk. It is long enough that the start and the final reads take little of the
 /// run.
 const WALK_TIME: Duration = Duration::from_secs(50);
 
-/// The number of failed starts after which interception is given up. One may fail for any reason.
+/// The number of failed starts after which the soak stops intercepting file operations. One may
+/// fail for any reason.
 const FAILED_STARTS_MAX: u32 = 3;
 
 /// A constant that is mixed into a run's seed, so that steering has its own random numbers.
@@ -177,6 +160,7 @@ const STREAM: u64 = 0x73_7465_6572;
 /// The next run of a soak.
 pub struct ChosenRun {
     pub plan: Plan,
+    /// The options that the soak chose, for its summary.
     pub choices: Vec<Choice>,
     /// The run's faults. Without a schedule, the plan has scripts or generates its own faults.
     pub schedule: Option<Schedule>,
@@ -186,23 +170,25 @@ pub struct ChosenRun {
 /// The state of a soak, from which it chooses each run.
 pub struct Steering {
     swarm: Swarm,
-    /// The index of this shard, from 0.
+    /// With `--shard`, a soak is split into parts that run side by side. This is the index of this
+    /// part, from 0.
     shard: usize,
     shard_count: usize,
     /// The moments that this and earlier soaks have seen. `None` if the soak cannot aim.
     memory: Option<MomentMemory>,
+    /// The file in which `memory` is saved.
     file: PathBuf,
     /// The time of earlier soaks.
     seconds_before: f64,
     /// The scenarios that the opening runs have reached; `None` once these runs are over.
     opening: Option<BTreeSet<String>>,
-    /// The number of turns of `ROUND` that have been taken since the opening.
-    runs: usize,
+    /// The number of turns of `CYCLE` that have been taken since the opening.
+    cycle_turns: usize,
     blind_runs: usize,
     explorations: usize,
-    /// The number of aimed turns in which the best attack had no untried pair.
+    /// The number of aimed turns that had nothing new to try.
     stale_turns: usize,
-    /// The series of growing outages that is under way.
+    /// The ladder whose next run is still to come.
     ladder: Option<Ladder>,
     drills: DrillQueue,
     stretches: StretchQueue,
@@ -211,8 +197,8 @@ pub struct Steering {
     /// The time of the whole soak, and the part of it that is left.
     limit: Duration,
     time_left: Duration,
-    /// The turns that come before the usual order.
-    urgent_turns: VecDeque<Turn>,
+    /// The turns of `SHORT_CYCLE` that are left. They come before those of `CYCLE`.
+    extra_turns: VecDeque<Turn>,
 }
 
 /// The soak's knowledge of whether nodes work while their file operations are intercepted. A node
@@ -296,7 +282,7 @@ impl Steering {
             swarm,
             memory,
             file,
-            runs: 0,
+            cycle_turns: 0,
             blind_runs: 0,
             explorations: 0,
             stale_turns: 0,
@@ -305,7 +291,7 @@ impl Steering {
             overhead: RunOverhead::default(),
             limit,
             time_left: limit,
-            urgent_turns: VecDeque::new(),
+            extra_turns: VecDeque::new(),
         })
     }
 
@@ -325,6 +311,8 @@ impl Steering {
     pub fn choose(&mut self, seed: u64) -> ChosenRun {
         if self.opening.is_some() {
             let mut drawn = self.swarm.opening(seed);
+            // `most` limits the time of a run that would otherwise go on until it has played every
+            // scenario.
             drawn.plan.time.most = self.time_for_scenarios();
             return ChosenRun {
                 intent: Intent::Opening,
@@ -339,16 +327,16 @@ impl Steering {
             }
         }
 
-        let urgent = self.urgent_turns.pop_front();
-        let steered = match urgent.unwrap_or_else(|| self.next_turn()) {
+        let extra = self.extra_turns.pop_front();
+        let steered = match extra.unwrap_or_else(|| self.next_turn()) {
             Turn::Blind => None,
             Turn::Walk => self.walk(seed),
             Turn::Explore => self.explore(seed).or_else(|| self.aim(seed)),
             Turn::Aim => self.aim(seed),
             Turn::Drill(kind) => self.drill(seed, kind).or_else(|| self.aim(seed)),
         };
-        // Urgent turns come on top of the usual order, and do not advance it.
-        self.runs += usize::from(urgent.is_none());
+        // Extra turns do not advance the cycle.
+        self.cycle_turns += usize::from(extra.is_none());
         // A blind run fills any turn that has nothing to do.
         steered.unwrap_or_else(|| self.draw_blind(seed))
     }
@@ -365,25 +353,29 @@ impl Steering {
         OPENING_MIN.max(self.time_left / OPENING_DIVISOR)
     }
 
-    /// Returns the shortest load that is worth a run's overhead. It is capped by the time left,
-    /// because a longer load is not worth the runs that it would leave out.
+    /// Returns the shortest load that is worth the start and the checks of a run. A slow system
+    /// wants a long one. But the runs of `SHORT_CYCLE` should still fit, so their loads may take at
+    /// most half of the time that is left.
     fn least_load(&self) -> Duration {
-        let share = self.time_left / (2 * SHORT_ROUND.len() as u32);
+        let share = self.time_left / (2 * SHORT_CYCLE.len() as u32);
         self.overhead
             .least_load()
             .min(Duration::from_secs(share.as_secs()))
     }
 
-    /// Returns the next turn of `ROUND`. A ladder is urgent if its outages have been too short so
-    /// far. It then takes the next aimed turn, and a later exploring turn is aimed instead.
+    /// Returns the next turn of `CYCLE`, with one exception. A ladder is urgent if its outages may
+    /// have been too short to make the node need a snapshot. Its next run then takes the next turn
+    /// that is neither blind nor a walk. To make up for that, a later exploring turn is aimed
+    /// instead.
     fn next_turn(&self) -> Turn {
-        let turns_so_far = ROUND.iter().cycle().take(self.runs + 1);
-        let due = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
-        match ROUND[self.runs % ROUND.len()] {
+        let turns_so_far = CYCLE.iter().cycle().take(self.cycle_turns + 1);
+        let exploring_turns = turns_so_far.filter(|turn| **turn == Turn::Explore).count();
+        let has_explored_ahead = self.explorations >= exploring_turns;
+        match CYCLE[self.cycle_turns % CYCLE.len()] {
             Turn::Blind => Turn::Blind,
             Turn::Walk => Turn::Walk,
             _ if self.ladder.as_ref().is_some_and(|it| it.is_urgent) => Turn::Explore,
-            Turn::Explore if self.explorations < due => Turn::Explore,
+            Turn::Explore if !has_explored_ahead => Turn::Explore,
             Turn::Explore | Turn::Aim => Turn::Aim,
             Turn::Drill(kind) => Turn::Drill(kind),
         }
@@ -393,7 +385,7 @@ impl Steering {
         let mut drawn = self.swarm.draw(seed, self.among_shards(self.blind_runs));
         self.blind_runs += 1;
         if !self.blind_runs.is_multiple_of(SCRIPT_PERIOD) {
-            // Turn off the scripts for this run, with the soak as the reason.
+            // Turn off the scenarios for this run, with the soak as the reason.
             drawn
                 .plan
                 .faults
@@ -403,8 +395,9 @@ impl Steering {
         drawn.plan.time = drawn.plan.time.at_least(self.least_load());
         drawn.plan.time.most = self.time_for_scenarios();
 
-        // The first run shows that the nodes start at all.
-        if self.memory.is_some() && self.runs > 1 {
+        // Look for moments among the file operations, but not in the first run of the cycle. That
+        // run shows whether the nodes start without interception.
+        if self.memory.is_some() && self.cycle_turns > 1 {
             self.watch_files(&mut drawn.plan, FileWatch::WithoutWrites);
         }
         ChosenRun::blind(drawn)
@@ -458,7 +451,8 @@ impl Steering {
         self.steer(seed, &lead, schedule, Intent::Explore(ladder))
     }
 
-    /// Returns the best attack that can be run. `None` leaves the turn to a blind run.
+    /// Returns the best aimed run that is possible. `ranking` proposes *attacks*, each a lead with
+    /// the faults to inject at its moments. `None` leaves the turn to a blind run.
     fn aim(&mut self, seed: u64) -> Option<ChosenRun> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let (usual, pace) = (self.swarm.usual(), self.pace());
@@ -490,14 +484,15 @@ impl Steering {
         let playlist = drill.write_scripts(usual, &mut rng)?;
         let time = (!usual.time.can_grow).then_some(usual.time.length);
 
-        // The drill gets the load of a schedule with the same faults. The schedule only serves to
-        // choose that load, and the scripts then replace it.
+        // A drill needs the same full load as an aimed run. `steer` builds that, but takes a
+        // schedule and not scripts. So give it a stand-in with the faults of the scripts, and put
+        // the scripts in its place afterwards.
         let outline = usual.with_playlist(playlist.clone(), time).load_schedule();
-        let alike = SteeredSchedule {
+        let stand_in = SteeredSchedule {
             faults: outline.ok()?.faults,
             length: usual.time.length.0,
         };
-        let run = self.steer(seed, &lead, alike, Intent::Aim(lead.clone()))?;
+        let run = self.steer(seed, &lead, stand_in, Intent::Aim(lead.clone()))?;
         Some(ChosenRun {
             plan: run.plan.with_playlist(playlist, time),
             schedule: None,
@@ -608,7 +603,9 @@ impl Steering {
         )
     }
 
-    /// Ends the opening runs when no scenario is missing, or when the last run has added none.
+    /// Decides after an opening run whether to repeat it. It is repeated if some scenario has not
+    /// been reached yet, the last run has reached a new one, and there is time. Otherwise the
+    /// opening ends, and a short soak gets `SHORT_CYCLE`.
     ///
     /// With `--faults all`, such a run takes minutes, and half of them go to random faults. A second one
     /// would leave a short soak no time to aim, so the missing scenarios are left to blind runs.
@@ -630,8 +627,8 @@ impl Steering {
         }
 
         self.opening = None;
-        if ROUND.len() as u32 * self.next_run_time().unwrap_or(passed) > self.time_left {
-            self.urgent_turns = SHORT_ROUND.into();
+        if CYCLE.len() as u32 * self.next_run_time().unwrap_or(passed) > self.time_left {
+            self.extra_turns = SHORT_CYCLE.into();
         }
     }
 
@@ -665,17 +662,20 @@ impl Steering {
         };
 
         memory.seconds = self.seconds_before + passed.as_secs_f64();
-        let windows = sightings::collect(&run.plan, report, &run.load(), &run.intent);
-        // Only an exploring run is sure to have the full load. It also usually has the small
-        // thresholds from `[vary]`, which make new segments and snapshots frequent.
+        // The run's moments, grouped by their leads.
+        let groups = sightings::collect(&run.plan, report, &run.load(), &run.intent);
+        // Take drills only from an exploring run, which is sure to have the full load. It also
+        // usually has the small thresholds that the manifest lists under `[vary]`, which make new
+        // segments and snapshots frequent.
         if let Intent::Explore(ladder) = &run.intent {
-            self.drills.add(&windows, &ladder.lead().node);
+            self.drills.add(&groups, &ladder.lead().node);
         }
 
         let can_repeat = |lead: &MomentLead| schedules::can_repeat(usual, lead, pace);
-        let novel = learning::learn(memory, &run.plan, report, &run.intent, windows, can_repeat);
+        let leads_with_new_calls =
+            learning::learn(memory, &run.plan, report, &run.intent, groups, can_repeat);
         if let Intent::Explore(ladder) = &run.intent {
-            self.ladder = ladder.next(report, &novel);
+            self.ladder = ladder.next(report, &leads_with_new_calls);
         }
 
         // Another shard may use the same folder.
@@ -688,12 +688,14 @@ impl Steering {
     }
 }
 
-/// Gives a soak the virtual network if it has time for the stretches, and this host allows it.
+/// Gives a soak the virtual network (`Switch`) if it has time for the stretches, and this host
+/// allows it. Two stretches delay or drop packets, which the proxies that a built-in system gets by
+/// default cannot do.
 pub fn prefer_switch(plan: &mut Plan, limit: Duration) {
     let system = &mut plan.system;
-    let has_proxies = system.net == NetKind::Auto && system.info.is_built_in();
+    let would_get_proxies = system.net == NetKind::Auto && system.info.is_built_in();
     let has_stretches = plan.faults.is_default && plan.time.can_grow && limit / 2 >= STRETCH_TIME;
-    if has_proxies && has_stretches && (netns::is_inside() || netns::probe().is_ok()) {
+    if would_get_proxies && has_stretches && (netns::is_inside() || netns::probe().is_ok()) {
         system.net = NetKind::Switch;
     }
 }

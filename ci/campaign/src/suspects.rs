@@ -1,18 +1,28 @@
-//! Finds the scripts of a failed run, and the *suspects* among them that may have caused the
-//! failure. `replay` and `shrink` try the suspects first.
+//! Turns a failed run into scripts that `replay` and `shrink` can play again. A `Script` is the
+//! steps of one scenario. The result has the scripts of the whole run, and up to three *suspects*:
+//! single scripts that may have caused the failure, and are tried first.
 //!
-//! A *script* holds the steps of one scenario. A run gets its faults either from a *playlist*,
-//! which is a list of scripts, or from a *schedule*, which gives each fault a time. This module
-//! turns both into scripts.
+//! A run had its faults either from scripts (its `playlist`), or from a *schedule*, which gives
+//! each fault a time. A schedule is cut into scripts.
 //!
-//! A round *counts* if it *meets its waits*: no `await` step runs out of time. Otherwise it
-//! *misses* a wait. A *required* script is played again after a miss, and the verdict depends on
-//! its rounds. A miss in an *optional* script has neither effect. A single wait or fault can be
-//! optional too: the round then counts without it. A *fresh* script has new nodes for each round.
+//! A suspect must fail while the bug exists, and pass once it is fixed. Two rules see to that:
 //!
-//! The scripts must fail while the bug exists, and pass once it is fixed. So a suspect is required:
-//! otherwise a run could pass without testing anything. But its steps become optional if the
-//! failure did not need them, or if a fixed system may never complete them.
+//! - The script is *required*. If a wait runs out or a fault has no effect, the round is played
+//!   again, and the verdict is unknown if no round is completed. Otherwise a replay could pass
+//!   without testing anything.
+//! - So a step that a fixed system may never complete is dropped, or marked `--optional`.
+//!
+//! For example, if the failing round ran out of time in its second step:
+//!
+//! ```text
+//! as played            the suspect
+//! partition n1         partition n1
+//! await 25 writes      await 25 writes --optional
+//! kill n2
+//! ```
+//!
+//! The suspects come from the run's saved report, and their steps from its `campaign.toml`. The
+//! user may have edited that file since, so the two may not match.
 
 use std::time::Duration;
 
@@ -31,7 +41,7 @@ use crate::shrink::candidates::remove_idle_steps;
 /// The most suspects. The whole list of scripts is a better try than a fourth guess.
 pub const SUSPECTS_MAX: usize = 3;
 
-/// The time for the calm before a round and the check after it, on a small system.
+/// The time for the pause before a round and the check after it, on a small system.
 pub(crate) const BETWEEN_ROUNDS: Duration = Duration::from_millis(200);
 
 /// The time that a suspect's fault waits for a rare file operation, such as the creation of a
@@ -55,7 +65,7 @@ pub struct FailedScripts {
 pub struct Suspect {
     /// The script, reduced to one round. It is required, unless it cannot be repeated.
     pub script: Script,
-    /// The estimated time of one round, with the calm before it and the check after it.
+    /// The estimated time of one round, with the pause before it and the check after it.
     pub round_time: Duration,
     /// The start of the suspected round or fault in the failed run's history.
     pub began_ms: u64,
@@ -79,7 +89,8 @@ impl FailedScripts {
             if suspect.script.has_drawn_nodes && plan.system.info.stack().is_none() {
                 suspect.cast_in_roles(plan, report);
             }
-            // A script that has only one try cannot make up for a missed wait with another round.
+            // Some scripts work only once on the same nodes, such as an upgrade. An incomplete
+            // round of theirs cannot be played again, so they are not required.
             suspect.script.is_optional = !suspect.script.can_be_repeated();
             suspect.script.rounds = 1;
             wait_longer_for_rare_calls(&mut suspect.script);
@@ -98,14 +109,10 @@ impl FailedScripts {
             .rounds
             .chunk_by(|one, next| one.script == next.script)
         {
-            all.extend(
-                scripts
-                    .get(rounds[0].script.wrapping_sub(1))
-                    .map(|script| Script {
-                        rounds: rounds.len() as u32,
-                        ..script.clone()
-                    }),
-            );
+            all.extend(script_played_in(scripts, &rounds[0]).map(|script| Script {
+                rounds: rounds.len() as u32,
+                ..script.clone()
+            }));
         }
         FailedScripts {
             all,
@@ -127,29 +134,30 @@ impl FailedScripts {
 
         let indices = report.failed_in.iter().flat_map(|it| &it.suspects);
         for round in indices.filter_map(|index| report.rounds.get(*index)) {
-            // The user may have edited the file since.
-            let script = scripts.get(round.script.wrapping_sub(1));
+            // Skip the round if the campaign file has another scenario in its place.
+            let script = script_played_in(scripts, round);
             let Some(mut script) = script.filter(|it| it.name == round.scenario).cloned() else {
                 continue;
             };
 
-            // A script that has met its waits in this run can also meet them after a fix. If it is
-            // the likeliest suspect, require it in `all` too, so that a repetition of the whole run
-            // cannot pass without it.
-            let mut own_rounds = report.rounds.iter().filter(|it| it.script == round.script);
-            if own_rounds.any(RoundReport::is_met) {
+            // A script that has completed a round in this run can also complete one after a fix. If
+            // it is the likeliest suspect, require it in `all` too, so that a repetition of the
+            // whole run cannot pass without it.
+            let mut rounds_of_script = report.rounds.iter().filter(|it| it.script == round.script);
+            if rounds_of_script.any(RoundReport::is_met) {
                 let is_likeliest = found.suspects.is_empty();
                 if is_likeliest {
                     found.all[round.script - 1].is_optional = false;
                 }
             } else if script.is_optional && !script.is_fresh {
-                // No round of this script counted, and none had to. The suspect will be required,
-                // so drop or relax the steps that it may never complete.
+                // No round of this script was completed, and none had to be. The suspect will be
+                // required, so drop or relax the steps that it may never complete.
                 //
-                // The exception is a failover that the contract promises. If the violation is an
-                // outage, or ended the round early, that failover may be what went wrong. Its wait
-                // then stays.
-                let needs_failovers = promises_failover && (round.cut_short || is_outage(report));
+                // The exception is a failover that the contract promises. It may be what went
+                // wrong, if the violation is an outage, or if the load ended during this round. Its
+                // wait then stays.
+                let may_be_failed_failover = round.cut_short || is_outage(report);
+                let needs_failovers = promises_failover && may_be_failed_failover;
                 relax_incomplete_steps(&mut script, round, needs_failovers);
             }
             remove_skipped_faults(&mut script, round, plan.system.nodes);
@@ -173,7 +181,9 @@ impl FailedScripts {
         let mut faults = schedule.faults;
         faults.retain(|fault| fault.at <= load);
 
-        let parts = split_evenly(&faults, Duration::ZERO);
+        // Cut the schedule into short ranges of faults, of any length.
+        let shortest_part = Duration::ZERO;
+        let parts = split_evenly(&faults, shortest_part);
         let mut scripts = Vec::new();
         for part in &parts {
             let from = faults[part.start].at;
@@ -248,6 +258,11 @@ impl Suspect {
     }
 }
 
+/// Returns the script that a round has played. The report numbers the scripts from 1.
+fn script_played_in<'a>(scripts: &'a [Script], round: &RoundReport) -> Option<&'a Script> {
+    scripts.get(round.script.wrapping_sub(1))
+}
+
 /// Returns the time that a round would take if it did not wait in vain.
 pub fn usual_time(round: &RoundReport) -> Duration {
     let last_began = round.steps.iter().filter_map(|it| it.from_ms).max();
@@ -262,9 +277,10 @@ pub fn usual_time(round: &RoundReport) -> Duration {
 /// Gives more time to each required fault whose trigger point (`after`) is a rare file operation.
 fn wait_longer_for_rare_calls(script: &mut Script) {
     for fault in script.steps.iter_mut().filter_map(Step::fault_mut) {
-        // An operation counts as rare if the fault has `--or-rarest` (`can_change_file`), or if it
-        // creates, renames or deletes a file (`changes_names`).
-        let is_rare = fault.can_change_file || fault.after.is_some_and(|it| it.changes_names());
+        // With `--or-rarest`, a step asks for the files that get its operation most rarely.
+        let has_or_rarest = fault.can_change_file;
+        let creates_renames_or_deletes = fault.after.is_some_and(|it| it.changes_names());
+        let is_rare = has_or_rarest || creates_renames_or_deletes;
         if is_rare && !fault.order.is_optional {
             fault.within = fault.within.max(Some(RARE_CALL_WITHIN));
         }
@@ -301,7 +317,7 @@ fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) 
     let count = script.steps.len();
     let mut reports = round.steps.iter();
     script.steps.retain(|step| {
-        // The user may have edited the file since.
+        // Use a step's report only if the campaign file still has the same step there.
         let report = reports.next().filter(|it| it.says == step.to_string());
         !report.is_some_and(|it| it.skipped)
     });
@@ -316,9 +332,10 @@ fn remove_skipped_faults(script: &mut Script, round: &RoundReport, nodes: Node) 
 /// nodes to take over stay as they are.
 fn relax_incomplete_steps(script: &mut Script, round: &RoundReport, needs_failovers: bool) {
     let begun = round.steps.iter().filter(|it| it.from_ms.is_some()).count();
-    // A round that missed a wait has shown how far the script gets, so drop the later steps. A
-    // round that the end of the load *cut short* might have completed them. It keeps them all, and
-    // its faults stay required.
+    // A round whose wait ran out has shown how far the script gets, so drop the later steps. A
+    // round is `cut_short` if the load ended during it, as after a violation. It might have
+    // completed its later steps, so it keeps them. Nothing suggests that its faults cannot take
+    // effect, so these also stay required.
     if !round.cut_short {
         script.steps.truncate(begun.max(1));
     }

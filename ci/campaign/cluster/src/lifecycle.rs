@@ -6,13 +6,16 @@
 //! | [`readiness`] | waits until the whole cluster serves, at first and after a fault |
 //! | `start_watch`, `fixed_ports` | find out why a start does not end |
 //! | [`restarts`], `restart_policy` | deal with nodes that end by themselves |
-//! | [`side_services`] | the containers that nothing waits for |
+//! | [`side_services`] | containers that may never get ready, or may exit, without failing the start |
 //! | `lifetimes` | whether a node without a probe is ready |
 //!
-//! This module treats every system as a list of services (`SystemPlan::services`). A manifest with
-//! `[node]`, or a built-in system, is a list of one. Rules that apply only to several services
+//! This module treats every system as a `Stack`: a list of services. A manifest with `[node]`, or a
+//! built-in system, is a list of one. Rules that apply only to several services or to containers
 //! check `SystemInfo::is_composed`. The form of a manifest still decides its names, its networks,
 //! and whether random faults may overlap within a service.
+//!
+//! Most methods are on `LiveCluster`, the handle on the running nodes. Its field `host` controls
+//! their processes and disks, and `run.system` is the adapter that probes them.
 
 mod fixed_ports;
 mod lifetimes;
@@ -50,16 +53,16 @@ pub const STOP_GRACE: Duration = Duration::from_secs(5);
 
 /// The state needed to start, probe and restart the nodes of one cluster.
 pub struct Lifecycle {
-    /// True if tests or a workload will wait for the services that they need.
+    /// True if a workload or the user's tests will use the system.
     has_clients: bool,
     info: SystemInfo,
     stack: Stack,
-    /// All nodes, including those that run once.
+    /// The addresses and the data folder of each node, including those that run only once.
     plans: Arc<[NodePlan]>,
     /// The local processes. `None` if the nodes run on other hosts, where commands have started
     /// them.
     local: Option<LocalProcesses>,
-    /// The nodes that a script starts for the first time.
+    /// The nodes that begin down, and wait for a `start` step in the user's scenario.
     late_nodes: Vec<Node>,
     lifetimes: Lifetimes,
     restarts: Restarts,
@@ -91,8 +94,8 @@ impl Lifecycle {
         &self.plans[usize::from(node) - 1]
     }
 
-    /// Tells the launcher of a container that its disk has changed, so that the next start mounts
-    /// its overlays again.
+    /// Leaves a note that a container's disk has changed. A container sees its files through
+    /// overlay mounts on that disk, and the note makes its next start mount them again.
     pub(crate) fn note_changed_disk(&self, node: Node) {
         if self.is_container(node) {
             Note::DiskChanged.write(&self.plan(node).data, "");
@@ -125,7 +128,7 @@ impl LiveCluster {
         setup.disk.as_ref()?.recorder()
     }
 
-    /// Returns whether a node still waits for the `start` step of its script.
+    /// Returns whether a node still waits for its `start` step.
     pub fn is_unstarted(&self, node: Node) -> bool {
         self.lifecycle.late_nodes.contains(&node)
             && matches!(self.host.state(node), ProcessState::Absent)
@@ -204,14 +207,15 @@ impl LiveCluster {
 
     /// Notes that the cluster serves for the first time.
     fn end_first_start(&self) {
-        // Find the nodes that were refused `io_uring` and serve anyway. Allowing it later would not
-        // cure a failure of theirs.
-        let is_refused = |node: &Node| {
+        // The harness cannot intercept writes through `io_uring`, so a disk that is prepared for
+        // faults refuses it. If the node then fails, `restarts` tries again with `io_uring`
+        // allowed. These nodes serve in spite of a refusal, so they need no such second try.
+        let was_refused_io_uring = |node: &Node| {
             self.host
                 .disk(*node)
                 .is_some_and(|it| it.refusal().is_some())
         };
-        let refused = self.nodes().into_iter().filter(is_refused);
+        let refused = self.nodes().into_iter().filter(was_refused_io_uring);
         self.restarts().end_first_start(refused.collect());
 
         // Treat the containers' files as synced. A container's entry point writes its initial

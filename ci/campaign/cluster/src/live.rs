@@ -1,5 +1,10 @@
 //! The running nodes as the rest of a run sees them: processes, links, and statuses. The nemesis
 //! uses them to inject faults, and the crate `conduct` to lead the run through its phases.
+//!
+//! The nemesis knows no system, and sees a cluster only through the traits `Cluster` and
+//! `Administration`, where their methods are documented. `LiveCluster` implements both, mostly by
+//! passing a call on to the system's adapter (`run.system`), to the processes (`host`) or to the
+//! network (`links`). A `NodePlan` has the addresses and the data folder of one node.
 
 mod members;
 mod starts;
@@ -30,7 +35,8 @@ use tribunal_report::moments::NodeCalls;
 use tribunal_report::phase::Phase;
 use tribunal_report::run::VersionSpan;
 use tribunal_runtime::adapter::{
-    Administration as Asked, Capability, Completion, CrashPlace as Asking, NodePlan, NodeStatus,
+    Administration as AdminRequest, Capability, Completion, CrashPlace as CrashRequest, NodePlan,
+    NodeStatus,
 };
 
 use super::damage_reads::DamageReads;
@@ -53,6 +59,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A handle on the running nodes, through which faults are injected and statuses are read.
 pub struct LiveCluster {
     pub run: Arc<RunState>,
+    /// Controls the processes and disks of the nodes.
     pub host: Arc<dyn NodeHost>,
     pub links: Box<dyn Network>,
     /// Runs the manifest's `[maintenance]` commands.
@@ -75,6 +82,14 @@ pub struct LiveCluster {
     poll_locks: BTreeMap<Node, Arc<RwLock<()>>>,
     /// The periods during which each node ran each version of its program.
     version_spans: Mutex<Vec<VersionSpan>>,
+}
+
+/// The responses that a request for statuses waits for.
+#[derive(Clone, Copy, PartialEq)]
+enum WaitFor {
+    AllNodes,
+    /// Once a node has reported that it leads, the others get only `LEADER_GRACE`.
+    Leader,
 }
 
 /// The state collected by polling every node. Dropping this value stops the polls.
@@ -125,17 +140,20 @@ impl LiveCluster {
 
     /// Sets the command for a node's next start to the system's current command for it.
     fn update_command(&self, plan: &NodePlan) -> Result<(), String> {
-        if !self.run.system.is_elsewhere() {
+        let runs_on_this_host = !self.run.system.is_elsewhere();
+        if runs_on_this_host {
             self.host.set_command(plan.node, self.command_of(plan)?);
         }
         Ok(())
     }
 
     fn command_of(&self, plan: &NodePlan) -> Result<NodeCommand, String> {
-        // Only a system with a manifest can report assertions. The command `crashes`, which has a
-        // recorder of file calls, does not read them.
-        let is_watched = self.recorder().is_none() && self.run.system.described_in().is_some();
-        commands::node_command(&*self.run.system, plan, is_watched)
+        // Only a system with a manifest can report assertions, and the command `crashes` does not
+        // read them.
+        let has_manifest = self.run.system.described_in().is_some();
+        let is_for_crashes = self.recorder().is_some();
+        let reports_assertions = has_manifest && !is_for_crashes;
+        commands::node_command(&*self.run.system, plan, reports_assertions)
     }
 
     /// Switches a node to the command for restarts. Until the node has served, it may still need
@@ -150,14 +168,17 @@ impl LiveCluster {
     /// Returns the status of every node that is running and responds.
     pub async fn statuses(&self) -> BTreeMap<Node, NodeStatus> {
         let limit = self.run.system.patience().status;
-        // `false`: wait for all nodes, even after a leader has responded.
-        self.statuses_within(&self.nodes(), limit, false).await
+        self.statuses_within(&self.nodes(), limit, WaitFor::AllNodes)
+            .await
     }
 
     /// Returns those of the given nodes that report that they lead.
     pub async fn leaders_among(&self, nodes: &[Node]) -> Vec<Leader> {
         let limit = self.run.system.patience().status;
-        let statuses = self.statuses_within(nodes, limit, true).await.into_iter();
+        let statuses = self
+            .statuses_within(nodes, limit, WaitFor::Leader)
+            .await
+            .into_iter();
         let leading = statuses.filter(|(_, status)| status.leads);
         leading
             .map(|(node, status)| Leader {
@@ -167,8 +188,9 @@ impl LiveCluster {
             .collect()
     }
 
-    /// Polls every node. `record` receives the times of the request and of the response since the
-    /// run began, and no status if the process is not running.
+    /// Polls the status of every node, at intervals of `pause`. `record` folds each result into a
+    /// state that begins as `first`. It receives the times of the request and of the response since
+    /// the history began, and no status if the process is not running.
     pub fn poll_nodes<T: Send + 'static>(
         self: &Arc<LiveCluster>,
         pause: Duration,
@@ -219,14 +241,12 @@ impl LiveCluster {
         }
     }
 
-    /// Returns the statuses of `nodes`, like [`Self::statuses`] but with a time limit. With
-    /// `until_leader`, does not wait long for the other nodes once a node has reported that it
-    /// leads.
+    /// Returns the statuses of `nodes`, like [`Self::statuses`] but with this time limit.
     async fn statuses_within(
         &self,
         nodes: &[Node],
         limit: Duration,
-        until_leader: bool,
+        wait_for: WaitFor,
     ) -> BTreeMap<Node, NodeStatus> {
         let mut requests = JoinSet::new();
         let is_alive = |node: &&Node| self.is_running(**node) && self.check_alive(**node).is_ok();
@@ -241,14 +261,14 @@ impl LiveCluster {
             requests.spawn(ask);
         }
         let mut statuses = BTreeMap::new();
-        let soon = Instant::now() + LEADER_GRACE;
+        let end_of_grace = Instant::now() + LEADER_GRACE;
         // Each request has its own timeout. This deadline only cuts the wait short once a leader is
         // known.
-        let mut until = soon + limit;
-        while let Ok(Some(answer)) = timeout_at(until, requests.join_next()).await {
+        let mut deadline = end_of_grace + limit;
+        while let Ok(Some(answer)) = timeout_at(deadline, requests.join_next()).await {
             if let Ok(Some((node, status))) = answer {
-                if until_leader && status.leads {
-                    until = soon;
+                if wait_for == WaitFor::Leader && status.leads {
+                    deadline = end_of_grace;
                 }
                 statuses.insert(node, status);
             }
@@ -299,7 +319,7 @@ impl LiveCluster {
         plan.ok_or_else(|| "no such node".to_owned())
     }
 
-    async fn administer(&self, node: Node, request: Asked) -> Result<(), String> {
+    async fn administer(&self, node: Node, request: AdminRequest) -> Result<(), String> {
         let answer = self.run.system.administer(self.plan(node)?, request).await;
         answer.map_err(|error| error.to_string())
     }
@@ -312,7 +332,7 @@ impl LiveCluster {
 /// Returns the nodes of the first service that has a leader, preferring services that get clients.
 fn find_electorate(system: &SystemPlan) -> Vec<Node> {
     let with_leader = system.info.services().filter(|it| it.leader.is_some());
-    // `Duty::Clients` is the lowest duty.
+    // A service's `Duty` says if it gets clients, and those that do sort first.
     let first = with_leader
         .filter_map(Service::in_stack)
         .min_by_key(|it| it.duty);
@@ -329,9 +349,13 @@ fn find_dependencies(system: &SystemPlan) -> BTreeMap<Node, Vec<Dependency>> {
     for (service, alone) in &services {
         let names = edges::needed_at_start(stack, service, &alone.info);
         let needed = services.iter().filter(|(it, _)| names.contains(&it.name));
-        let needed = needed.map(|(service, alone)| Dependency {
-            nodes: service.nodes().collect(),
-            spare: alone.info.contract.serves_without.of(service.count.into()),
+        let needed = needed.map(|(other, other_alone)| Dependency {
+            nodes: other.nodes().collect(),
+            spare: other_alone
+                .info
+                .contract
+                .serves_without
+                .of(other.count.into()),
         });
         let needed: Vec<Dependency> = needed.collect();
         dependencies.extend(service.nodes().map(|node| (node, needed.clone())));
@@ -407,7 +431,9 @@ impl Cluster for LiveCluster {
 
     fn is_kept_alive(&self, node: Node) -> bool {
         let disk = self.host.disk(node);
-        // Both messages are about a node that has asked for `io_uring` or Linux AIO.
+        // A disk that is prepared for faults refuses `io_uring` and Linux AIO, whose writes it
+        // cannot follow. A node that fails without them is restarted with them allowed. `refusal`
+        // is set while they are refused, and `unseen` once they are allowed.
         let wants_async_io = disk.is_some_and(|it| it.refusal().or(it.unseen()).is_some());
         self.restarts().keeps_alive(node, wants_async_io)
     }
@@ -416,7 +442,7 @@ impl Cluster for LiveCluster {
         Box::pin(async {
             let nodes = self.nodes();
             let statuses = self
-                .statuses_within(&nodes, ROLE_TIMEOUT, false)
+                .statuses_within(&nodes, ROLE_TIMEOUT, WaitFor::AllNodes)
                 .await
                 .into_iter();
             let known = statuses.filter_map(|(node, status)| Some((node, status.transactions?)));
@@ -468,10 +494,14 @@ impl Cluster for LiveCluster {
     fn crash_at(&self, node: Node, at: Option<&CrashPlace>) -> BoxFuture<'_, Result<(), String>> {
         let place = at.cloned();
         Box::pin(async move {
-            let request = place.as_ref().map(|place| Asking {
-                after: place.after.after.name(),
-                of: place.after.of.as_deref(),
-                ordinal: place.ordinal,
+            // The node is to crash after one of its outputs, such as the third `send:vote-reply`.
+            let request = place.as_ref().map(|place| {
+                let output = &place.after;
+                CrashRequest {
+                    after: output.after.name(),
+                    of: output.of.as_deref(),
+                    ordinal: place.ordinal,
+                }
             });
             let result = self.run.system.crash_at(self.plan(node)?, request).await;
             result.map_err(|error| error.to_string())
@@ -508,6 +538,8 @@ impl Cluster for LiveCluster {
         (!files.is_empty()).then_some(DamageTargets { folder, files })
     }
 
+    /// Allows more damage to files only if every node is *whole*: up, with all earlier damage
+    /// repaired.
     fn may_damage(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async {
             let limit = self.run.system.patience().status;
@@ -571,18 +603,18 @@ impl Administration for LiveCluster {
     }
 
     fn remove(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(leader, Asked::Remove(node)))
+        Box::pin(self.administer(leader, AdminRequest::Remove(node)))
     }
 
     fn add(&self, leader: Node, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(leader, Asked::Add(node)))
+        Box::pin(self.administer(leader, AdminRequest::Add(node)))
     }
 
     fn transfer(&self, leader: Node, to: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(leader, Asked::Transfer(to)))
+        Box::pin(self.administer(leader, AdminRequest::Transfer(to)))
     }
 
     fn compact(&self, node: Node) -> BoxFuture<'_, Result<(), String>> {
-        Box::pin(self.administer(node, Asked::Compact))
+        Box::pin(self.administer(node, AdminRequest::Compact))
     }
 }

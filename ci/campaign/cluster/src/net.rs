@@ -1,8 +1,16 @@
 //! Sets up the network of a run: addresses, and links between nodes.
 //!
-//! There are three kinds of link. A virtual network (`switched`) carries packets. Proxies forward
-//! the TCP connections between each pair of nodes. The router is a set of proxies that read the
-//! traffic as messages, one per line, and log them in a journal.
+//! The module `net_choice` has already chosen the kind of network. `set_up` builds it:
+//!
+//! | nodes | addresses | links |
+//! |---|---|---|
+//! | on other hosts | known only to the adapter | none |
+//! | on a virtual network | a network namespace for each | packets are forwarded (`switched`) |
+//! | that accept any port | two free ports for each | proxies |
+//! | with fixed ports | a loopback address for each | proxies, or the router |
+//!
+//! A proxy forwards the TCP connections from one node to another. The router is a set of proxies
+//! that read the traffic as messages, one per line, and log them in a journal.
 
 #[cfg(target_os = "linux")]
 mod switched;
@@ -53,8 +61,8 @@ pub fn publish_names(plan: &Plan, purpose: Purpose, network: &RunNetwork) -> any
     };
 
     let names: Vec<_> = nodes.iter().map(names_of).collect();
-    // Publishing needs private mounts. This process has them inside its own namespaces, and the
-    // command `crashes` may have set them up itself.
+    // Publishing needs private mounts. A process on a virtual network has them (`is_inside`), and
+    // the command `crashes` may have set them up itself.
     let published = if is_inside() || purpose.has_private_mounts() {
         host_names::publish(&names, nodes[0].run_folder())
     } else {
@@ -107,6 +115,7 @@ pub async fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Res
         return Ok(RunNetwork::proxied(plans, links, ()));
     }
 
+    // If a virtual network was chosen, this program has started itself again inside namespaces.
     #[cfg(target_os = "linux")]
     if is_inside() {
         return switched::set_up(system, layout);
@@ -129,8 +138,8 @@ async fn link_ports(layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     let (peers, clients) = (addresses(for_peers), addresses(for_clients));
 
     let links = Links::open(&peers).await.context("link the nodes")?;
-    let own = |node| (peers[&node], clients[&node]);
-    let plans = layout.with_addresses(own, |from, to| links.peers(from)[&to]);
+    let listens_at = |node| (peers[&node], clients[&node]);
+    let plans = layout.with_addresses(listens_at, |from, to| links.peers(from)[&to]);
     Ok(RunNetwork::proxied(plans, links, ports))
 }
 
@@ -166,17 +175,17 @@ async fn link_addresses(ports: &[u16], layout: &NodeLayout<'_>) -> anyhow::Resul
     };
     let links = links.context("link the nodes")?;
 
-    let own = |node| SocketAddr::from((loopback.of(node), ports[0]));
-    let between = |from, to| {
+    let listens_at = |node| SocketAddr::from((loopback.of(node), ports[0]));
+    let dials_at = |from, to| {
         // Only the command `crashes` shares disks: it restarts clusters on copies of one run's
         // files. It cuts no link, and many nodes know each other by their own addresses, so bypass
         // the proxies.
         if layout.shares_disks {
-            return own(to);
+            return listens_at(to);
         }
         (loopback.between(from, to), ports[0]).into()
     };
-    let plans = layout.with_addresses(|node| (own(node), own(node)), between);
+    let plans = layout.with_addresses(|node| (listens_at(node), listens_at(node)), dials_at);
     Ok(RunNetwork::proxied(plans, links, loopback))
 }
 
@@ -185,9 +194,11 @@ pub struct NodeLayout<'a> {
     system: &'a SystemPlan,
     seed: u64,
     folder: &'a RunFolder,
-    /// A name that is unique on this host, unless a later run opens the same disks.
+    /// The name that the nodes get for their cluster. It is normally unique on this host. But a
+    /// node may store it with its data, so clusters that share disks also share the name.
     cluster_name: String,
-    /// True if other clusters open the same disks, and so need the same addresses.
+    /// True if other clusters open the same disks. Nodes may store each other's addresses, so those
+    /// clusters need the same addresses.
     shares_disks: bool,
     /// True if tests see the bind mounts of containers. That needs disks that stay in place.
     #[cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -216,25 +227,26 @@ impl<'a> NodeLayout<'a> {
 
     /// Returns all nodes, including those of services that run only once.
     fn nodes(&self) -> Vec<Node> {
+        // The nodes are numbered by the `Duty` of their service, and `Once` is the last.
         let count = self.system.services().count_through(Duty::Once);
         (1..=count).collect()
     }
 
-    /// Builds the plans of all nodes. `own` returns a node's addresses for peers and for clients,
-    /// and `between` the address at which the first node reaches the second.
+    /// Builds the plans of all nodes. `listens_at` returns a node's addresses for peers and for
+    /// clients, and `dials_at` the address at which the first node reaches the second.
     fn with_addresses(
         &self,
-        own: impl Fn(Node) -> (SocketAddr, SocketAddr),
-        between: impl Fn(Node, Node) -> SocketAddr,
+        listens_at: impl Fn(Node) -> (SocketAddr, SocketAddr),
+        dials_at: impl Fn(Node, Node) -> SocketAddr,
     ) -> Arc<[NodePlan]> {
         let plan_node = |node| {
-            let (peer_listen, client_listen) = own(node);
+            let (peer_listen, client_listen) = listens_at(node);
             let others = self.nodes().into_iter().filter(|other| *other != node);
             NodePlan {
                 node,
                 peer_listen,
                 client_listen,
-                peers: others.map(|other| (other, between(node, other))).collect(),
+                peers: others.map(|other| (other, dials_at(node, other))).collect(),
                 data: self.folder.node(node).join("data"),
                 cluster: self.cluster_name.clone(),
                 trace: self

@@ -1,5 +1,32 @@
-//! Decides how the nodes of a run are linked: by a virtual network (a switch, in the code), by a
-//! router of messages, or by proxies.
+//! Chooses the network between the nodes of a run (`--net`), before any node starts.
+//!
+//! To inject network faults, Tribunal must carry the traffic between the nodes. It has three ways:
+//!
+//! - *Proxies*: each node is given the address of a TCP proxy in place of each peer's address. This
+//!   works on any host, but a proxy can only hold or reset connections. Nodes that tell each other
+//!   their real addresses bypass the proxies.
+//! - The *router*: like proxies, but it forwards single messages, so it can inject most faults on
+//!   packets too. The system must send each message as a line of text.
+//! - The *virtual network*, called `switch` in the flag and in the code: each node has a network
+//!   namespace, and Tribunal forwards every packet. This supports all faults, but the host must
+//!   allow namespaces.
+//!
+//! | the run has | proxies | router | virtual network |
+//! |---|---|---|---|
+//! | partitions that hold or reset connections | yes | yes | yes |
+//! | other partitions, or faults on packets | no | all but `corrupt` | yes |
+//! | faults between clients and nodes | no | no | yes |
+//! | nodes that are reached by host name | no | no | yes |
+//! | nodes that tell each other their addresses (`advertises`) | no | no | yes |
+//! | nodes that meet at fixed ports of 127.0.0.1 (`localhost-ports`) | no | no | yes |
+//!
+//! `check_without_switch` applies this table if the user asks for proxies or the router. The
+//! default, `--net auto`, takes the router if that is enough for the run. Otherwise `try_switch`
+//! takes the virtual network if that is needed or useful, and else proxies.
+//!
+//! For a virtual network, this program starts itself again, with the same arguments, inside new
+//! namespaces. That *inner process* passes through this file again and performs the run. The outer
+//! process only waits for it.
 
 use anyhow::Context;
 use tribunal_containers::Session;
@@ -12,16 +39,24 @@ use tribunal_plan::system::SystemPlan;
 use tribunal_plan::types::NetKind;
 use tribunal_terminal::exit::usage;
 
-/// Returns the plan with the network that its run will have. If that needs a network namespace,
-/// runs this program again inside one, and exits with its result.
+/// Chooses the network of a run, and returns the run's plan with the choice in `system.net`. If the
+/// choice is a virtual network, this returns only in the inner process, and the outer process exits
+/// with the inner one's code.
+///
+/// The result may still be `NetKind::Auto`. The code that builds the network needs no more: it
+/// takes the virtual network in the inner process, and proxies anywhere else.
 ///
 /// With `leave_running`, the nodes outlive the run and other programs must reach them, which rules
 /// out a virtual network.
 pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Plan> {
-    // From here on, the whole process calls the nodes by the names that this system gives them.
+    // A system may give its nodes other names than n1, n2 and so on. Make the whole process use
+    // them from here on.
     plan.system.declare_names();
     plan.system.net = choose_net(&plan, leave_running)?;
 
+    // If all nodes listen on the same ports, each needs its own address. Without a virtual network,
+    // these are loopback addresses (127.1.x.y), which some hosts lack. `lacking` then returns the
+    // shell command that adds them.
     let system = &plan.system;
     if system.info.shares_ports()
         && !is_inside()
@@ -35,15 +70,19 @@ pub fn enter_namespace(mut plan: Plan, leave_running: bool) -> anyhow::Result<Pl
     Ok(plan)
 }
 
-/// The reasons why a run may need a virtual network.
+/// The reasons for a virtual network that come from a run's plan. The manifest may add others.
 struct SwitchNeeds {
     /// A requested fault that only a virtual network can inject.
     fault: Option<String>,
+    /// True if nodes, drivers or tests reach the nodes by host name.
     has_host_names: bool,
-    /// True if the user may ask for such a fault later.
+    /// True if the user asks for faults during the run, as in `tribunal up`, so that they are not
+    /// known yet.
     may_get_any_fault: bool,
 }
 
+/// Returns the network for the run, or a usage error if the requested one cannot work. Does not
+/// return if it starts the inner process.
 fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
     let system = &plan.system;
     if system.info.is_remote() {
@@ -61,17 +100,16 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
         has_host_names: plan.needs_host_names(),
         may_get_any_fault: plan.faults.is_on_demand,
     };
-    let may_route = needs.fault.is_none() && !needs.has_host_names && system.uses_router();
+    let is_router_enough = needs.fault.is_none() && !needs.has_host_names && system.uses_router();
     match system.net {
         NetKind::Router | NetKind::Proxy => {
             check_without_switch(system, &needs)?;
             Ok(system.net)
         }
-        // This process is the second execution of the program, already inside its namespace. The
-        // nodes then get a virtual network, even if `net` stays `Auto`.
-        _ if is_inside() => Ok(system.net),
-        NetKind::Auto if may_route => Ok(NetKind::Router),
-        _ => try_switch(system, needs, leave_running),
+        // This is the inner process, so the outer one has already chosen the virtual network.
+        NetKind::Auto | NetKind::Switch if is_inside() => Ok(system.net),
+        NetKind::Auto if is_router_enough => Ok(NetKind::Router),
+        NetKind::Auto | NetKind::Switch => try_switch(system, needs, leave_running),
     }
 }
 
@@ -79,15 +117,19 @@ fn choose_net(plan: &Plan, leave_running: bool) -> anyhow::Result<NetKind> {
 pub fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<String> {
     for fault in &schedule.faults {
         let kind = fault.fault;
-        if system.uses_router() && !is_beyond_routers(kind) {
+        // `uses_router` is true if the system's messages are lines, and `--net` allows the router.
+        let can_router_inject = system.uses_router() && !is_beyond_routers(kind);
+        if can_router_inject {
             continue;
         }
 
-        // A `Cut` says what happens to the connections over a cut link. Proxies can only hold or
-        // reset them, which are the defaults.
+        // That leaves the proxies. A partition's `Cut` says what happens to the connections over a
+        // cut link. Proxies support only `Cut::DEFAULT`: holding the data, or resetting the
+        // connection.
         if let Some(cut) = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut)) {
             return Some(format!("partitions cut by {cut}"));
         }
+        // Proxies see neither single packets nor the traffic between clients and nodes.
         if kind.is_on_packets() || kind.is_on_clients() {
             return Some(format!("a {kind}"));
         }
@@ -98,7 +140,8 @@ pub fn find_switch_fault(system: &SystemPlan, schedule: &Schedule) -> Option<Str
 /// Refuses the router or the proxies that the user asked for, if they cannot do the job.
 fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Result<()> {
     let name = system.name();
-    if system.info.stack().is_some() {
+    let has_services = system.info.stack().is_some();
+    if has_services {
         refuse!("the services of {name} need a network of their own; try --net switch");
     }
     if system.info.has_localhost_ports() {
@@ -108,6 +151,8 @@ fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Res
         refuse!("the host names of {name} need a network of their own; try --net switch");
     }
 
+    // `sends_lines` is also false for nodes that advertise their addresses, because they would
+    // bypass the router too.
     match (system.net, &needs.fault) {
         (NetKind::Router, _) if !system.info.sends_lines() => refuse!(
             "--net router is for nodes whose messages are lines, as `messages` in a system.toml says, and \
@@ -127,13 +172,19 @@ fn check_without_switch(system: &SystemPlan, needs: &SwitchNeeds) -> anyhow::Res
     }
 }
 
-/// Continues the program inside a namespace if a virtual network is needed or useful. Returns only
-/// if the run has no virtual network.
+/// Decides between the virtual network and proxies. The virtual network can be:
+///
+/// 1. Needed, because the run cannot work without it. The run is refused if it cannot have one.
+/// 2. Only useful. The run falls back to proxies, with a note, if the host allows no namespaces.
+/// 3. Neither. The run uses proxies.
+///
+/// If the run gets a virtual network, this starts the inner process and never returns.
 fn try_switch(
     system: &SystemPlan,
     needs: SwitchNeeds,
     leave_running: bool,
 ) -> anyhow::Result<NetKind> {
+    // With `advertises` or `localhost-ports`, the nodes would bypass the proxies.
     let is_needed = system.net == NetKind::Switch
         || system.info.advertises()
         || system.info.has_localhost_ports()
@@ -145,23 +196,25 @@ fn try_switch(
         );
     }
 
-    // Nodes that accept any port are only told the ports of proxies, so proxies are enough. Nodes
-    // that all use the same fixed ports may tell each other their real addresses, as some systems
-    // do, and so bypass the proxies.
-    let is_useful = (system.info.shares_ports() || needs.may_get_any_fault) && !leave_running;
+    // The nodes of built-in systems accept any port, and learn only the ports of proxies, so
+    // proxies are enough for them. The nodes of a user's system all have the same fixed ports. They
+    // may tell each other their real addresses, even if the manifest does not say so.
+    let may_bypass_proxies = system.info.shares_ports();
+    let is_useful = (may_bypass_proxies || needs.may_get_any_fault) && !leave_running;
     if !is_needed && !is_useful {
+        // `system.net` is `Auto` here, so the run uses proxies.
         return Ok(system.net);
     }
 
-    // If namespaces work here, the inner process performs the run, and this one exits with its
-    // code.
-    let Err(obstacle) = netns::probe() else {
-        std::process::exit(run_again(system)?)
+    let obstacle = match netns::probe() {
+        // This host allows namespaces.
+        Ok(_) => std::process::exit(run_again(system)?),
+        Err(obstacle) => obstacle,
     };
     let hint = obstacle.hint();
     if is_needed {
-        let who = needs.fault.as_deref().unwrap_or(system.name());
-        refuse!("{who} needs a network of its own (--net switch), and {obstacle}; try: {hint}");
+        let cause = needs.fault.as_deref().unwrap_or(system.name());
+        refuse!("{cause} needs a network of its own (--net switch), and {obstacle}; try: {hint}");
     }
     eprintln!(
         "note: the nodes are linked by proxies, and bypass them if they tell each other their own \
@@ -170,10 +223,11 @@ fn try_switch(
     Ok(NetKind::Proxy)
 }
 
-/// Runs this program again in its own namespaces, and returns its exit code.
+/// Starts the inner process, waits for it, and returns its exit code.
 fn run_again(system: &SystemPlan) -> anyhow::Result<i32> {
+    // Containers need preparation in the outer process. A `Session` obtains the user ids that their
+    // images use, and starts a process that cleans up afterwards. `end` waits for that clean-up.
     let mut session = None;
-    // A `Session` makes this the outer process of a command that runs containers.
     if system.info.containers.is_some() {
         session = Some(Session::enter().map_err(usage)?);
     }

@@ -1,6 +1,13 @@
-//! Watches the output of programs during a run: the logs of nodes, and the assertions of
-//! Antithesis's SDKs. Reading it live gives each finding a time, whatever the format of its line. A
-//! *claim* is a term, vote or decision that a node has logged.
+//! Watches the output of programs during a run, and collects `Findings` for the verdict. Reading
+//! the output live gives each finding a time, whatever the format of its line. There are three
+//! kinds of output:
+//!
+//! - The logs of nodes. Their lines are compared with the manifest's patterns. A line may also make
+//!   a *claim*: a term, vote or decision, which is checked against the protocol's invariants.
+//! - Assertions. A program that uses an SDK of Antithesis, a testing service, writes them to a file
+//!   in its output folder. Several SDKs truncate that file when they open it, so a restarted node
+//!   would erase its earlier assertions. Each new file is therefore moved away at once.
+//! - Requests for a *quiet period*. A test command can ask that all faults stop for some seconds.
 //!
 //! | module | holds |
 //! |---|---|
@@ -53,8 +60,8 @@ use self::stop_faults::QuietPeriods;
 use super::purpose::Purpose;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// A file lease (see `leases`) wakes the watcher when a program opens an SDK file. Without leases,
-/// only frequent polls can collect that file before another process truncates it.
+/// A Linux file lease (see `leases`) wakes the watcher when a program opens an SDK file. Without
+/// leases, only frequent polls can collect that file before another process truncates it.
 const POLL_INTERVAL_WITHOUT_LEASES: Duration = Duration::from_millis(2);
 
 /// The shortest interval between reads of the SDKs' files. New files must be collected at once, and
@@ -67,10 +74,11 @@ const READ_SHARE_DIVISOR: u32 = 50;
 #[derive(Default)]
 pub struct OutputWatch {
     shared: Arc<WatchState>,
-    /// The watch for each node's claims. The nodes of a service share one watch.
-    protocols: BTreeMap<Node, Arc<ProtocolWatch>>,
-    /// The logs of the services that may make claims in files of their own.
-    claim_files: Vec<Arc<Mutex<NodeLogs>>>,
+    /// By node, the parser that turns its log lines into claims. The nodes of a service share one.
+    claim_parsers: BTreeMap<Node, Arc<ProtocolWatch>>,
+    /// The logs that `note_crash` must look at: those of services that may make claims in log
+    /// files, and not only on their standard output.
+    logs_with_claim_files: Vec<Arc<Mutex<NodeLogs>>>,
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
@@ -117,7 +125,9 @@ impl SdkPoller {
 }
 
 impl OutputWatch {
-    /// Begins to watch the nodes and drivers, before any of them starts.
+    /// Begins to watch the nodes and drivers, before any of them starts. A built-in system gets at
+    /// most a reader for its claims. A system with a manifest gets a thread for assertions, one for
+    /// quiet periods, and one for the logs of each service that has patterns.
     pub fn start(
         info: &SystemInfo,
         purpose: Purpose,
@@ -130,14 +140,14 @@ impl OutputWatch {
         if purpose.records_calls() {
             return Ok(watch);
         }
-        watch.index_logs(system, plans)?;
-        // The four main built-in protocols log their claims. Keep only recent ones, because a full
-        // table would make a long run unknown.
+        watch.spawn_growth_recorder(system, plans)?;
+        // The four main built-in protocols log their claims. Keep only recent ones. Otherwise a
+        // long run would fill the table of claims, which makes the verdict unknown.
         if info.conventions.is_main_protocol {
             watch.shared.findings.lock().claims.keeps_only_recent = true;
             let logs =
                 NodeLogs::for_claims(system, plans, Arc::new(ProtocolWatch::of_main_protocol()));
-            watch.watch_logs(Arc::new(Mutex::new(logs)))?;
+            watch.spawn_log_reader(Arc::new(Mutex::new(logs)))?;
         }
         let Some(manifest) = info.manifest() else {
             return Ok(watch);
@@ -176,7 +186,7 @@ impl OutputWatch {
                 &mut watch.shared.findings.lock().claims,
             ));
             watch
-                .protocols
+                .claim_parsers
                 .extend(plans.iter().map(|plan| (plan.node, Arc::clone(&protocol))));
 
             let logs = service
@@ -189,18 +199,21 @@ impl OutputWatch {
             // Register the patterns, so that the report also lists those that never match.
             logs.declare(&mut watch.shared.findings.lock());
             let logs = Arc::new(Mutex::new(logs));
-            if service
-                .program()
-                .is_some_and(|it| !it.logs.is_empty() && !it.log_means.0.is_empty())
-            {
-                watch.claim_files.push(Arc::clone(&logs));
+            let makes_claims_in_files = service.program().is_some_and(|program| {
+                let has_log_files = !program.logs.is_empty();
+                let has_claim_patterns = !program.log_means.0.is_empty();
+                has_log_files && has_claim_patterns
+            });
+            if makes_claims_in_files {
+                watch.logs_with_claim_files.push(Arc::clone(&logs));
             }
-            watch.watch_logs(logs)?;
+            watch.spawn_log_reader(logs)?;
         }
         Ok(watch)
     }
 
-    fn watch_logs(&self, logs: Arc<Mutex<NodeLogs>>) -> std::io::Result<()> {
+    /// Starts a thread that looks for patterns and claims in the new lines of these logs.
+    fn spawn_log_reader(&self, logs: Arc<Mutex<NodeLogs>>) -> std::io::Result<()> {
         self.repeat("watch-logs", move |state| {
             thread::sleep(POLL_INTERVAL);
             let is_serving = state.is_serving.load(Ordering::Relaxed);
@@ -209,9 +222,13 @@ impl OutputWatch {
         })
     }
 
-    /// Starts a thread that records how the logs grow. Skips remote nodes, whose logs arrive in one
-    /// piece after the run.
-    fn index_logs(&self, system: &dyn System, plans: &[NodePlan]) -> std::io::Result<()> {
+    /// Starts a thread that records how the logs grow, so that the report knows when each line was
+    /// written. Skips remote nodes, whose logs arrive in one piece after the run.
+    fn spawn_growth_recorder(
+        &self,
+        system: &dyn System,
+        plans: &[NodePlan],
+    ) -> std::io::Result<()> {
         if system.is_elsewhere() {
             return Ok(());
         }
@@ -259,7 +276,8 @@ impl OutputWatch {
         folder.finish(&self.shared.findings, end)
     }
 
-    /// Notes that the nodes have started. After this call, a gap in a log is recorded.
+    /// Notes that the nodes have started. From then on, the findings record each place where
+    /// lines of a log may have been missed, as when it was truncated.
     pub fn note_serving(&self) {
         self.shared.is_serving.store(true, Ordering::Relaxed);
     }
@@ -285,7 +303,7 @@ impl OutputWatch {
     /// Returns the number of entries that other nodes have applied since this node last applied
     /// one.
     pub fn applied_gap(&self, node: Node) -> Option<u64> {
-        let service = self.protocols.get(&node)?.service.as_deref();
+        let service = self.claim_parsers.get(&node)?.service.as_deref();
         self.shared
             .findings
             .lock()
@@ -293,10 +311,10 @@ impl OutputWatch {
             .applied_gap(service, node)
     }
 
-    /// Returns the positions of a node and of the most advanced node, according to their `applied`
-    /// lines.
+    /// Returns the positions of a node and of the most advanced node, according to the entries
+    /// that they have logged as applied.
     pub fn applied_progress(&self, node: Node) -> Option<(u64, u64)> {
-        let service = self.protocols.get(&node)?.service.as_deref();
+        let service = self.claim_parsers.get(&node)?.service.as_deref();
         let findings = self.shared.findings.lock();
         findings.claims.applied_progress(service, node)
     }
@@ -317,7 +335,7 @@ impl OutputWatch {
 
     /// Completes the status of a third-party node with its term.
     pub fn with_term(&self, node: Node, mut status: NodeStatus) -> NodeStatus {
-        if let Some(protocol) = self.protocols.get(&node) {
+        if let Some(protocol) = self.claim_parsers.get(&node) {
             protocol.on_status(node, &mut status, &self.shared.findings);
         }
         status
@@ -326,18 +344,19 @@ impl OutputWatch {
     /// Returns whether a node is asked for its role, rather than the role being inferred from its
     /// log.
     pub fn is_role_asked(&self, node: Node) -> bool {
-        self.protocols
+        self.claim_parsers
             .get(&node)
             .is_none_or(|it| it.asks_for_roles())
     }
 
     /// Notes which log lines a crash has cut off. Call it before the crashed nodes start again.
     pub fn note_crash(&self) {
-        for logs in &self.claim_files {
+        for logs in &self.logs_with_claim_files {
             logs.lock().note_crash(&self.shared.findings);
         }
     }
 
+    /// Forgets the votes of a node whose disk was emptied, because the node cannot remember them.
     pub fn note_empty_disk(&self, node: Node) {
         self.shared.findings.lock().claims.forget_votes_of(node);
     }

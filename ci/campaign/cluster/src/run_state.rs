@@ -1,7 +1,25 @@
 //! Holds the shared state of a run, through which its clients perform and record operations.
 //!
-//! A request is recorded before its first byte leaves, and a response after its last byte has arrived.
-//! Otherwise an error of the recorder could look like an error of the system.
+//! `perform` sends one operation: `begin` writes its invocation to the history, and `complete` its
+//! completion. Both also feed the running totals that the rest of the run consults, such as the
+//! counts for the progress line. A request is recorded before its first byte leaves, and a response
+//! after its last byte has arrived. Otherwise an error of the recorder could look like an error of
+//! the system.
+//!
+//! One of those totals is the *recovery rule*, which demands that a healed system serves again
+//! within a limit. The history and that rule classify a client's `Completion` differently:
+//!
+//! | completion | history | recovery rule |
+//! |---|---|---|
+//! | `Ok` | `ok` | `Served` |
+//! | `Refused` because of the data: a held lock, or an operation of the user's | `fail` | `Served` |
+//! | `Refused`: a `cas` that found another value | `ok` with `false`, or `fail` | `Declined` |
+//! | `Refused`: another operation that a healthy node may refuse | `fail` | `Declined` |
+//! | `Fail`, or any other `Refused` | `fail` | `Refused` if prompt, or else `Missing` |
+//! | `Info` | `info` | `Missing` |
+//!
+//! `is_answer` is true for the first two rows. In method names, *own* means the user's: operations,
+//! a model or clients that a manifest defines.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -42,12 +60,17 @@ const FAILURE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The state that the clients, the nemesis and the phases of one run (in the crate `conduct`)
 /// share: the history, the workload and the running totals.
 pub struct RunState {
+    /// The adapter of the system.
     pub system: Arc<dyn System>,
+    /// The addresses and the data folder of each node.
     pub plans: Arc<[NodePlan]>,
+    /// The number of nodes that get clients.
     client_nodes: usize,
-    /// True if a node with clients may refuse them all while other nodes serve.
+    /// True if the system says that it has *standbys*: nodes that refuse all their clients while
+    /// other nodes serve.
     pub has_standbys: bool,
-    /// True if a follower may refuse its clients. The followers of built-in systems redirect them.
+    /// True if a quick failure may only mean "ask another node". That is possible in any system of
+    /// the user's, even without `has_standbys`. A built-in system redirects its clients instead.
     pub may_refuse: bool,
     /// The manifest's `limits.settle`, which extends every wait for reads that lag. Zero if it is
     /// not set.
@@ -55,6 +78,8 @@ pub struct RunState {
     pub options: ClientOptions,
     /// True if half of the clients retry their requests, and the others do not.
     has_mixed_clients: bool,
+    /// True if a refused `cas` must have found another value, so that it can be checked like a
+    /// read.
     checks_refused_cas: bool,
     pub header: Header,
     pub recorder: Recorder,
@@ -75,11 +100,16 @@ pub struct RunState {
     /// the heal, and repeated until it is right.
     is_settle_time_up: AtomicBool,
     workload: Mutex<Box<dyn Workload>>,
+    /// The acknowledged writes that no read has confirmed yet.
     unread_writes: Mutex<UnreadWrites>,
+    /// Counts operations and outages, for the progress lines and the report.
     meter: Mutex<LoadMeter>,
+    /// The phases of the run, with their times.
     timeline: Mutex<Timeline>,
     exposure: Mutex<FaultExposure>,
+    /// The recent activity of the clients, which the steps of a scenario wait for.
     observations: watch::Sender<Observations>,
+    /// The zero of `now`.
     origin: tokio::time::Instant,
     recovery: Mutex<RecoveryRule>,
     written_keys: Mutex<BTreeSet<Value>>,
@@ -94,8 +124,8 @@ pub struct OpenOperation<'a> {
     invocation: &'a Invocation,
     recorded: recorder::Invocation,
     asked_node: Node,
-    /// The request as tracked by the recovery rule, which demands that a healed system serves again
-    /// within a limit. `None` for an execution of a test, which has its own limits.
+    /// The request as tracked by the recovery rule. `None` if the operation is an execution of one
+    /// of the user's tests, which have their own limits.
     request: Option<Request>,
     began: Instant,
     /// The kinds of fault that were active at its invocation.
@@ -125,7 +155,8 @@ impl RunState {
             .with_context(|| format!("write {}", folder.history().display()))?;
 
         let has_standbys = service.is_some_and(|it| it.has_standbys);
-        let may_refuse = system.described_in().is_some() || plan.system.info.is_users_protocol();
+        let has_manifest = system.described_in().is_some();
+        let may_refuse = has_manifest || plan.system.info.is_users_protocol();
         let terms = recovery_terms(plan, &*system, &*workload, has_standbys);
 
         Ok(RunState {
@@ -191,7 +222,8 @@ impl RunState {
     /// state. An eventual read is final only once its time is up, so a run that ends earlier has no
     /// wrong final read.
     fn is_final_read(&self, f: &str) -> bool {
-        // Apart from eventual reads, only the operations of a user's own model are marked as final.
+        // The history needs the mark only for eventual reads and for a user's own model. The other
+        // checkers treat the last reads like any others, or recognise them by their time.
         let is_due = if self.entry.is_eventual(f) {
             self.is_settle_time_up.load(Ordering::Relaxed)
         } else {
@@ -208,7 +240,8 @@ impl RunState {
         !workload.final_reads().is_empty() || !workload.eventual_reads().is_empty()
     }
 
-    /// Waits until the user's model or clients have made a mistake.
+    /// Waits until the user's own model or clients have made a mistake. Never returns for a
+    /// built-in workload.
     pub async fn await_own_failure(&self) {
         if !self.entry.has_own_operations() {
             return std::future::pending().await;
@@ -228,14 +261,15 @@ impl RunState {
         usize::from(node) <= self.client_nodes
     }
 
-    /// Returns a new process number, and a client for the node at `index` among the nodes with
-    /// clients.
+    /// Returns a new process number, and the client with this index. Clients are dealt out to the
+    /// nodes in turn: with three nodes, n1 gets the clients 0, 3, 6 and so on.
     pub fn client(&self, index: usize) -> (u64, Box<dyn Client>) {
         let plan = &self.plans[index % self.client_nodes];
         // With mixed clients, every second client of a node retries. The first does not, because
         // probes use it and must not turn to other nodes.
         let mut options = self.options.clone();
-        options.retry |= self.has_mixed_clients && index / self.client_nodes % 2 == 1;
+        let index_at_node = index / self.client_nodes;
+        options.retry |= self.has_mixed_clients && index_at_node % 2 == 1;
 
         let mut client = self.system.client(plan, &self.plans, &options);
         if let Some(padding) = self.padding.clone() {
@@ -248,8 +282,8 @@ impl RunState {
         self.next_process.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Notes a crash for the workload and the logs, and marks the existing processes as older than
-    /// it.
+    /// Notes that a fault has crashed a node. Tells the workload and the watcher of the logs, and
+    /// marks the clients' existing process numbers as older than the crash.
     pub fn note_crash(&self) {
         self.workload().note_crash();
         self.outputs.note_crash();
@@ -313,11 +347,11 @@ impl RunState {
         let Invocation { f, key, value } = invocation;
         // Record no key for an operation on several keys, which has them in its value. Nor for a
         // workload whose replicas converge, which has a single object.
-        let is_single = self.entry.is_converging();
-        let key = Some(key).filter(|key| **key != Value::Null && !is_single);
-        let is_own = self.entry.has_own_operations();
+        let has_single_object = self.entry.is_converging();
+        let key = Some(key).filter(|key| **key != Value::Null && !has_single_object);
+        let is_users_operation = self.entry.has_own_operations();
         // A built-in scan is recorded as a transaction.
-        let recorded = if f == SCAN && !is_own {
+        let recorded_f = if f == SCAN && !is_users_operation {
             TXN
         } else {
             f.as_str()
@@ -325,16 +359,16 @@ impl RunState {
 
         let invoked = if self.is_final_read(f) {
             self.recorder
-                .invoke_final(process, recorded, key, value, Some(&node))
+                .invoke_final(process, recorded_f, key, value, Some(&node))
         } else {
             self.recorder
-                .invoke(process, recorded, key, value, Some(&node))
+                .invoke(process, recorded_f, key, value, Some(&node))
         };
 
         let is_write = self.entry.is_write(invocation);
         self.observations
             .send_modify(|seen| seen.on_invocation(asked_node, is_write));
-        if is_own && is_write {
+        if is_users_operation && is_write {
             self.unsettled_keys().insert(invocation.key.clone());
         }
 
@@ -381,8 +415,8 @@ impl RunState {
         // If the harness has run out of files, the completion says nothing about the system.
         fd_limit::check()?;
 
-        // A failure proves nothing, but a compare-and-set that found another value is an
-        // observation, like a read.
+        // A checker ignores an operation that is recorded as `fail`. But a compare-and-set that
+        // found another value says something about the register, so record it as `ok` with `false`.
         let is_mismatch =
             self.checks_refused_cas && f == "cas" && matches!(completion, Completion::Refused(_));
         let (kind, value, error) = match completion {
@@ -423,7 +457,8 @@ impl RunState {
             self.note_response(request, f, completion, latency);
         }
         // A write with an unknown outcome may have changed its keys too.
-        if is_write && kind != Kind::Fail && !is_mismatch {
+        let may_have_written = is_write && kind != Kind::Fail && !is_mismatch;
+        if may_have_written {
             self.written_keys().extend(self.entry.keys_of(invocation));
         }
 
@@ -455,7 +490,7 @@ impl RunState {
         tokio::time::timeout(limit, reached).await.is_ok()
     }
 
-    /// Returns the clients' activity since the last wait for a goal began.
+    /// Returns the clients' activity since the last call of `await_goal` began.
     pub fn observations(&self) -> Observations {
         self.observations.borrow().clone()
     }
@@ -469,7 +504,7 @@ impl RunState {
         self.recovery.lock()
     }
 
-    /// Reports the outcome of a request to the recovery rule.
+    /// Reports the outcome of a request to the recovery rule, as in the table at the top.
     pub fn note_response(
         &self,
         request: &Request,
@@ -586,6 +621,7 @@ fn recovery_terms(
         has_writers_everywhere: plan.has_writers_everywhere()
             && !plan.system.info.is_built_in()
             && !load.workload.has_jobs(),
+        // The kind, read or write, of the request with which the harness asks if a node serves.
         probe: OperationKind::of(
             !load.workload.has_only_tests() && load.workload.is_write(&workload.probe()),
         ),

@@ -1,4 +1,8 @@
 //! Sets up a cluster: its network, and the files, clock and disk of each node.
+//!
+//! Faults on clocks and disks need hooks that are in place when a node's process starts. The hooks
+//! on a disk slow the node down. So this file works out in advance which faults may hit each node,
+//! and installs only the hooks that those need.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -153,15 +157,17 @@ impl ClusterStart<'_> {
         system: &dyn System,
         network: &RunNetwork,
     ) -> anyhow::Result<BTreeMap<Node, (NodeCommand, NodeSetup)>> {
+        // All nodes but those of services with `once`.
         let lasting = &network.plans[..self.plan.system.nodes.into()];
         let mut recorder = None;
         if self.purpose.records_calls() {
             let folders = lasting.iter().map(|node| node.data.clone()).collect();
             recorder = Some(Arc::new(CallRecorder::new(folders)?));
         }
-        // A watched node gets a folder for the assertions of Antithesis's SDKs, which built-in
-        // systems do not use.
-        let is_watched = self.purpose == Purpose::Run && !self.plan.system.info.is_built_in();
+        // A user's program may report assertions through an SDK of Antithesis, a testing service.
+        // Its nodes get a folder for them.
+        let reports_assertions =
+            self.purpose == Purpose::Run && !self.plan.system.info.is_built_in();
 
         let mut processes = BTreeMap::new();
         for (index, node) in network.plans.iter().enumerate() {
@@ -169,17 +175,18 @@ impl ClusterStart<'_> {
             std::fs::create_dir_all(&directory)
                 .with_context(|| format!("create {}", directory.display()))?;
 
-            // The manifest's settings for the node's process: its stop signal, its user and its
-            // logs.
-            let manners = system.manners(node);
+            let from_manifest = system.manners(node);
             // With `marks_log`, the harness writes a line into the log at each restart. Only
             // systems with a manifest get that.
             let mut setup = NodeSetup {
                 namespace: network.namespaces.get(&node.node).cloned(),
                 marks_log: system.described_in().is_some(),
-                stop: manners.stop.map(|name| name.parse()).transpose()?,
-                user: manners.user,
-                logs: manners.logs,
+                stop: from_manifest
+                    .stop
+                    .map(|signal| signal.parse())
+                    .transpose()?,
+                user: from_manifest.user,
+                logs: from_manifest.logs,
                 clock: None,
                 disk: None,
             };
@@ -193,64 +200,75 @@ impl ClusterStart<'_> {
                 setup.clock = self.make_clock(&directory)?;
             }
 
-            let command = commands::node_command(system, node, is_watched).map_err(usage)?;
+            let command =
+                commands::node_command(system, node, reports_assertions).map_err(usage)?;
             processes.insert(node.node, (command, setup));
         }
         Ok(processes)
     }
 
-    /// Returns a faulty disk for a node, if a fault needs to intercept its calls or a soak counts
-    /// them.
+    /// Returns a disk that intercepts the file calls of a node, or `None` if nothing needs one.
     ///
-    /// A disk intercepts one `DiskCall` and the rarer kinds, in the order syncs, writes, reads.
-    /// `with_moments` also intercepts calls that create, rename or delete files, and counts all
-    /// calls, so that a fault can strike at one of them.
+    /// A disk has three settings, and each costs time:
+    ///
+    /// - Its level, a `DiskCall`. `Sync` intercepts syncs, `Write` also writes, and `Read` also
+    ///   reads. The levels compare in that order.
+    /// - Its *account*, the record of unsynced changes that a power loss discards.
+    /// - `with_moments`, which provides trigger points. The disk then counts all calls, and also
+    ///   intercepts those that create, rename or delete files.
+    ///
+    /// The settings depend on how much is known about the faults in advance:
+    ///
+    /// 1. The user asks for faults during the run (`tribunal up`): be ready for a power loss.
+    /// 2. Scenarios choose power losses during the run: be ready for one at any trigger point.
+    /// 3. Otherwise, the schedule lists the faults: take the least that they need.
     fn make_disk(&self, node: &NodePlan) -> Option<FaultyDisk> {
         if self.may_be_asked_for(FaultScope::Disks) {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write));
         }
 
-        // Scenarios choose their targets during the run, so prepare every node that could lose
-        // power.
         let faults = &self.plan.faults;
-        let may_be_drawn = faults.may_cut_any_power()
+        let may_get_unscheduled_loss = faults.may_cut_any_power()
             && !faults.is_on_demand
             && self
                 .plan
                 .kinds_for(node.node)
                 .contains(&FaultKind::PowerLoss);
-        if may_be_drawn && faults.has_steps() {
+        let plays_scenarios = faults.has_steps();
+        if may_get_unscheduled_loss && plays_scenarios {
             return Some(FaultyDisk::new(node.data.clone(), DiskCall::Write).with_moments());
         }
 
-        // A script may choose any node of a service.
-        let mut alike = node.node..=node.node;
-        if faults.playlist.is_some() {
-            alike = self.plan.system.services().service_of(node.node)?.nodes();
-        }
-        let may_lose_power = may_be_drawn
-            || alike
+        // A scenario from a file may choose any node of a service. So a fault that the schedule has
+        // for one of those nodes may hit this one instead.
+        let has_written_scenarios = faults.playlist.is_some();
+        let interchangeable = if has_written_scenarios {
+            self.plan.system.services().service_of(node.node)?.nodes()
+        } else {
+            node.node..=node.node
+        };
+        let may_lose_power = may_get_unscheduled_loss
+            || interchangeable
                 .clone()
                 .any(|it| self.schedule.may_cut_power(Some(it)));
 
-        let counted = self.plan.series.counted_calls(node.node);
-        // Find the kinds of call that the schedule's faults need intercepted. The greatest kind
-        // includes the others.
-        let calls = alike
+        let level_for_faults = interchangeable
             .filter_map(|it| self.schedule.asks_of(it))
-            .max()
-            .max(counted);
-        let disk = if may_lose_power {
-            FaultyDisk::new(node.data.clone(), calls.unwrap_or_default())
-        } else {
-            // Without a power loss, the disk is needed only if some calls must be intercepted. It
-            // can also skip the *account*, its slow record of unsynced changes.
-            FaultyDisk::new(node.data.clone(), calls?).without_account()
+            .max();
+        // A soak may count the calls of a run, to learn trigger points for its later runs.
+        let level_for_soak = self.plan.series.counted_calls(node.node);
+        let level = level_for_faults.max(level_for_soak);
+        let disk = match (may_lose_power, level) {
+            (true, _) => FaultyDisk::new(node.data.clone(), level.unwrap_or_default()),
+            (false, Some(level)) => FaultyDisk::new(node.data.clone(), level).without_account(),
+            (false, None) => return None,
         };
 
-        let mut awaited = self.schedule.awaited_actions();
-        if counted.is_some() || faults.playlist.is_some() || awaited.any(FileAction::changes_names)
-        {
+        let mut awaited_by_faults = self.schedule.awaited_actions();
+        let needs_trigger_points = level_for_soak.is_some()
+            || has_written_scenarios
+            || awaited_by_faults.any(FileAction::changes_names);
+        if needs_trigger_points {
             return Some(disk.with_moments());
         }
         Some(disk)
@@ -282,8 +300,9 @@ impl ClusterStart<'_> {
     fn may_be_asked_for(&self, scope: FaultScope) -> bool {
         let faults = &self.plan.faults;
         let has_scope = |kind: &FaultKind| kind.info().strikes == scope;
-        // `lacking` gives the reason why this host cannot inject such faults. It is asked about no
-        // particular program here.
+        // `lacking` gives the reason why such faults cannot be injected. That may be this host, or
+        // one of the given programs, as with the clocks of Go. The empty list asks only about the
+        // host.
         faults.is_on_demand && faults.kinds.0.iter().any(has_scope) && scope.lacking(&[]).is_none()
     }
 }

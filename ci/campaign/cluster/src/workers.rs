@@ -2,6 +2,8 @@
 //!
 //! A worker passes the run's *gate* before each operation, so that faults can pause the load.
 //! During a *burst*, while a fault waits for an event, workers ignore their pace.
+//!
+//! The last three functions tell a quick refusal from a timeout, for workers and other clients.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -134,7 +136,8 @@ async fn run_worker(
     let mut background = JoinSet::new();
     let mut usual_client = None;
     let mut stream_client = None;
-    let node = run.plans[worker % run.client_plans().len()].node;
+    let nodes_with_clients = run.client_plans();
+    let node = nodes_with_clients[worker % nodes_with_clients.len()].node;
     loop {
         let now = Instant::now();
         let due = if run.gate.is_in_burst() {
@@ -147,20 +150,21 @@ async fn run_worker(
             _ = stop.wait_for(|stop| *stop) => break,
             () = sleep_until(due) => {}
         }
-        let operation = tokio::select! {
+        // The gate counts the operation as open while the permit lives.
+        let permit = tokio::select! {
             biased;
             _ = stop.wait_for(|stop| *stop) => break,
-            operation = run.gate.enter(node) => operation,
+            permit = run.gate.enter(node) => permit,
         };
 
         let invocation = run.workload().next(worker);
         // Operations on a lasting stream, such as a watch, have a client of their own.
-        let free = if run.workload().is_on_lasting_stream(worker, &invocation) {
+        let idle_client = if run.workload().is_on_lasting_stream(worker, &invocation) {
             &mut stream_client
         } else {
             &mut usual_client
         };
-        let client = free.take().unwrap_or_else(|| run.client(worker));
+        let client = idle_client.take().unwrap_or_else(|| run.client(worker));
 
         let mut pending: BoxFuture<'static, _> =
             Box::pin(invoke(Arc::clone(&run), worker, client, invocation.clone()));
@@ -169,20 +173,21 @@ async fn run_worker(
         let (client, completion) = tokio::select! {
             asked = &mut pending => asked?,
             () = sleep(patience), if has_room => {
+                // This drops the permit too, so the gate does not wait for background operations.
                 background.spawn(pending);
                 continue;
             }
         };
-        drop(operation);
+        drop(permit);
 
         // Reuse the client, unless the outcome is unknown and its operation may still be running.
         if !matches!(completion, Completion::Info(_)) {
-            *free = Some(client);
+            *idle_client = Some(client);
         }
         // Even a healthy system may refuse some operations, so their failure is no reason to back
         // off.
-        let is_usual = run.entry.refusable.contains(&invocation.f.as_str());
-        if matches!(completion, Completion::Fail(_)) && !is_usual {
+        let may_be_refused = run.entry.refusable.contains(&invocation.f.as_str());
+        if matches!(completion, Completion::Fail(_)) && !may_be_refused {
             // A healthy system would not fail, so back off briefly.
             let _ = timeout(REST_AFTER_FAILURE, stop.wait_for(|stop| *stop)).await;
         }
@@ -207,7 +212,8 @@ async fn invoke(
     (process, mut client): ProcessClient,
     invocation: Invocation,
 ) -> anyhow::Result<(ProcessClient, Completion)> {
-    // After a crash, a client of registers continues under a new process number.
+    // In the workload `register`, a process must never see a value go back. A node that has crashed
+    // may come back with an older state, so after each such crash the client gets a new number.
     let process = run.continue_process(process);
     let completion = run.perform(process, client.as_mut(), &invocation).await?;
     run.workload().observe(worker, &invocation, &completion);
@@ -220,13 +226,15 @@ pub fn has_timed_out(completion: &Completion, took: Duration) -> bool {
     completion.is_timeout() && took >= TIMEOUT_MIN
 }
 
-/// Returns whether a node of a third-party system or of a user's protocol refused the request
-/// before the timeout, as a standby does.
+/// Returns whether a failure may only mean "ask another node", as from a standby. It must have come
+/// before the timeout. A built-in system redirects its clients instead, so this is never true of
+/// it.
 pub fn is_refusal(run: &RunState, completion: &Completion, took: Duration) -> bool {
     let has_failed = matches!(completion, Completion::Fail(_) | Completion::Refused(_));
     has_failed && !is_late(run, completion, took) && run.may_refuse
 }
 
+/// Returns whether a request ran into the driver's timeout, or into that of the run.
 pub(crate) fn is_late(run: &RunState, completion: &Completion, took: Duration) -> bool {
     has_timed_out(completion, took) || took >= run.options.timeout
 }

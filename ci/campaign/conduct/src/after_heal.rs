@@ -1,5 +1,17 @@
-//! Runs the phases after the heal: waits for the recovery, and then compares what clients and
-//! replicas see.
+//! Runs the phases at the end of a run, once the load is over and all faults are healed. Their
+//! outcomes go into `course`, from which the verdict is decided later.
+//!
+//! 1. `Recovery`: wait until the cluster serves.
+//! 2. `Agreement`: if the workload's replicas only converge, as CRDTs do, read at all nodes until
+//!    they return the same value. These reads are not recorded.
+//! 3. `FinalReads`: read everything through every node. Repeat the reads that may lag until they
+//!    are right, which gives a `Settlement`. Then run the user's last tests.
+//! 4. `Digests`: compare the replicas. The evidence is the result of step 2, or the states that the
+//!    manifest's `digest` command prints, or the hashes that built-in nodes report.
+//!
+//! Two things shorten these waits. A node may be *lost*: it has exited without being asked to. That
+//! is already a violation, and the node will not come back, so a short limit applies. Or the check
+//! after the last round may have waited in vain for the same thing, and that time is deducted.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,7 +34,8 @@ use super::{
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The time in which the live check usually gets through the final reads.
+/// The time in which the live check, which follows the growing history, usually gets through the
+/// final reads.
 const LIVE_CHECK_LAG: Duration = Duration::from_millis(100);
 
 impl Conductor<'_> {
@@ -37,7 +50,7 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::FinalReads);
         self.read_everything().await?;
-        // Run the user's last tests only if all faults are healed and the cluster serves again.
+        // `is_well` means that all faults are healed, and that the cluster serves again.
         if let Some(tests) = &self.tests
             && self.course.is_well()
         {
@@ -54,9 +67,9 @@ impl Conductor<'_> {
             None => digests::compare(&live, self.catch_up_limit()).await,
         };
 
-        // Wait until the traces satisfy the properties that the protocol promises for the end of a
-        // run.
-        if self.plan.system.trace && self.course.is_healed() && self.course.recovered.is_some() {
+        // A protocol may have properties that must come true in the end. They are checked on the
+        // *traces*, in which the nodes log the steps of their state machines. Give them time.
+        if self.plan.system.trace && self.course.is_well() {
             let (system, limit) = (&self.plan.system, self.plan.recovery_limit());
             self.course.has_met_ends = own_ends::await_ends(&live, system, limit).await?;
         }
@@ -65,11 +78,14 @@ impl Conductor<'_> {
 
     async fn await_agreement(&mut self) -> Option<Digests> {
         let (run, deadlines) = (&self.running.live.run, self.plan.deadlines);
-        // The wait is extended if an overloaded host has taken time from it. `is_made_up` says that
-        // the nodes got that time back, so the host is no excuse.
-        let mut extra = ExtraTime::new(&self.machine.log, deadlines);
+        // An overloaded host can excuse a missed limit, which makes the verdict unknown. So `extra`
+        // extends the wait on such a host. If the nodes got all the lost time back and still made
+        // no progress, record that the overload explains nothing.
+        let host_load = &self.machine.log;
+        let mut extra = ExtraTime::new(host_load, deadlines);
         let agreement = convergence::await_agreement(run, deadlines, &mut extra).await;
-        if extra.is_made_up {
+        let got_lost_time_back = extra.is_made_up;
+        if got_lost_time_back {
             self.course.made_up_waits.push(Phase::Agreement);
         }
         agreement
@@ -90,13 +106,9 @@ impl Conductor<'_> {
     async fn await_recovery(&mut self) {
         let cluster = &*self.running.live;
         let began = Instant::now();
-        let needed = cluster
-            .run
-            .system
-            .patience()
-            .restart
-            .max(self.plan.recovery_limit());
-        let limit = self.rest_of(self.limit_of_at_least(needed), &Symptom::NoService);
+        let restart_limit = cluster.run.system.patience().restart;
+        let needed = restart_limit.max(self.plan.recovery_limit());
+        let limit = self.less_earlier_wait(self.limit_of_at_least(needed), &Symptom::NoService);
         match readiness::await_all_ready(cluster, began + limit).await {
             Ok(()) => {
                 let time = began.elapsed();
@@ -125,7 +137,8 @@ impl Conductor<'_> {
             }
         }
 
-        if self.in_doubt.is_some() {
+        let has_transactions = self.in_doubt.is_some();
+        if has_transactions {
             // `blocked_after` is the time that a node in doubt needs to ask all others twice. Allow
             // at least three times that.
             let limit = self.limit_of_at_least(3 * self.plan.system.blocked_after());
@@ -175,13 +188,11 @@ impl Conductor<'_> {
     /// Waits until the background jobs that clients have submitted to a queue are done. Returns
     /// `None` if the workload has no jobs, or if the load has shown that they cannot run.
     async fn settle_jobs(&self) -> anyhow::Result<Option<Settlement>> {
-        let can_run = self.course.is_well()
-            && self
-                .course
-                .time_waited_with(&Symptom::StalledJobs)
-                .is_zero();
-        let (true, Some(mut jobs)) = (can_run, JobWatch::new(&self.running.live.run, &self.plan))
-        else {
+        let time_stalled = self.course.time_waited_with(&Symptom::StalledJobs);
+        if !self.course.is_well() || !time_stalled.is_zero() {
+            return Ok(None);
+        }
+        let Some(mut jobs) = JobWatch::new(&self.running.live.run, &self.plan) else {
             return Ok(None);
         };
 
@@ -199,41 +210,49 @@ impl Conductor<'_> {
     /// Performs the final reads, and waits for jobs or eventual reads to settle.
     async fn read_everything(&mut self) -> anyhow::Result<()> {
         let run = &self.running.live.run;
-        // If the nodes are failure detectors, they promise to suspect a failed node within some
-        // time.
+        // If the nodes are failure detectors, they may go on suspecting a healed node for a while.
+        // That time follows from how soon they promise to detect a failure.
         let detects = run.system.detects(self.plan.system.nodes);
-        let settles = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
+        let suspicions_end_within = detects.map_or(Duration::ZERO, |it| settle_time(it.within));
 
         // `silence` is how long a client keeps asking a node that serves nothing. A long wait
-        // changes no verdict if a node has crashed, the cluster did not recover (`stuck`), or it
+        // changes no verdict if a node is lost, the cluster did not recover (`stuck`), or it
         // served nothing for too long during the load (a lapse).
         let mut silence = recovery::request_limit(run);
         if self.has_lost_node() || self.course.stuck.is_some() || self.course.lapse().is_some() {
             silence = self.plan.deadlines.after_crash();
         }
 
-        let of_jobs = self.settle_jobs().await?;
-        let mut unanswered = final_reads::read_everything(run, silence, settles).await?;
+        let jobs_outcome = self.settle_jobs().await?;
+        let mut unanswered =
+            final_reads::read_everything(run, silence, suspicions_end_within).await?;
         if self.must_read_again().await {
             sleep(CATCH_UP_TIME).await;
             let reads = run.workload().final_reads();
             final_reads::read_at_answering_nodes(run, &reads, silence, &mut unanswered).await?;
         }
 
-        let settle = self.rest_of(self.plan.load.settle, &Symptom::StalledWork);
-        let settling = Settling {
+        // Wait for the reads that may lag. A round may have waited for them under either symptom.
+        let limit = self.less_earlier_wait(self.plan.load.settle, &Symptom::StalledWork);
+        let limit = self.less_earlier_wait(limit, &Symptom::MissingWrites);
+        let lagging_reads = Settling {
             run,
             live_check: self.live_check,
-            limit: self.rest_of(settle, &Symptom::MissingWrites),
+            limit,
             silence,
             is_well: self.course.is_well(),
         };
         let mut extra = ExtraTime::new(&self.machine.log, self.plan.deadlines);
-        self.course.settlement = match of_jobs {
+        self.course.settlement = match jobs_outcome {
             Some(settlement) => settlement,
-            None => settling.await_right(&mut unanswered, &mut extra).await?,
+            None => {
+                lagging_reads
+                    .await_right(&mut unanswered, &mut extra)
+                    .await?
+            }
         };
-        if extra.is_made_up {
+        let got_lost_time_back = extra.is_made_up;
+        if got_lost_time_back {
             self.course.made_up_waits.push(Phase::FinalReads);
         }
         self.course.unanswered = Some(unanswered);
@@ -250,17 +269,17 @@ impl Conductor<'_> {
         self.limit_of_at_least(5 * self.plan.system.blocked_after())
     }
 
-    /// Returns the remainder of a limit, if the check after a scenario has already waited on the
-    /// same symptom.
-    fn rest_of(&self, limit: Duration, symptom: &Symptom) -> Duration {
+    /// Deducts from a limit the time for which the check after a round has already waited for this
+    /// symptom to end. Always leaves the short limit, unless `limit` itself is shorter.
+    fn less_earlier_wait(&self, limit: Duration, symptom: &Symptom) -> Duration {
         let least = limit.min(self.plan.deadlines.after_crash());
         limit
             .saturating_sub(self.course.time_waited_with(symptom))
             .max(least)
     }
 
-    /// Returns the time limit for a system that is known to need `needed`. After a crash, returns
-    /// the short limit instead.
+    /// Returns the time limit for a system that is known to need `needed`. If a node is lost,
+    /// returns the short limit instead.
     fn limit_of_at_least(&self, needed: Duration) -> Duration {
         if self.has_lost_node() {
             self.plan.deadlines.after_crash()

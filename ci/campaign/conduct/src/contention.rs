@@ -9,6 +9,8 @@
 //!
 //! The usual clients wait for their responses, so on a slow network they seldom race. The clients
 //! here keep their pace whatever the responses, and no later write hides a wrong result.
+//!
+//! `run.client_plans()` lists the nodes that get clients, and an `index` is a position in it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -112,7 +114,7 @@ impl Contestants {
     /// pile up while the load is off. A contest involves every node, and the first stands for all.
     async fn await_next_contest(&self, interval: Duration) {
         sleep(interval).await;
-        self.run.gate.enter(self.run.plans[0].node).await;
+        self.run.gate.enter(self.run.client_plans()[0].node).await;
     }
 
     /// Generates the operations of a contest in order, each with the position of its node. A lone
@@ -145,7 +147,10 @@ impl Contestants {
     ) -> anyhow::Result<()> {
         let turn = async {
             sleep(delay).await;
-            self.run.gate.enter(self.run.plans[index].node).await
+            self.run
+                .gate
+                .enter(self.run.client_plans()[index].node)
+                .await
         };
         let _operation = tokio::select! {
             biased;
@@ -156,7 +161,8 @@ impl Contestants {
             return Ok(());
         };
 
-        // After a crash, a client of registers continues under a new process number.
+        // In the workload `register`, a process must never see a value go back. A node that has
+        // crashed may come back with an older state, so the client then gets a new number.
         let process = self.run.continue_process(process);
         let done = self.run.perform(process, &mut *client, &invocation).await?;
 
@@ -179,8 +185,8 @@ impl Contestants {
 
         pool.busy += 1;
         Some(pool.idle.pop().unwrap_or_else(|| {
-            // In some runs, every second client of a node retries its requests. Adding `node_count`
-            // to the index keeps the node, and selects its next client.
+            // With three nodes, the first has the clients 0, 3, 6 and so on. In some runs, every
+            // second one of those retries its requests. Take them in turn, to get both kinds.
             pool.created += 1;
             let node_count = self.run.client_plans().len();
             self.run.client(index + pool.created * node_count)

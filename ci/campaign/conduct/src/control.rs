@@ -1,13 +1,17 @@
-//! Runs the *control* of a failed run: repeats its load or its suite on a fresh system, without
-//! faults, to see whether the clients are to blame. A run that had no fault needs no fresh system.
-//! The *suite* is the user's own test command.
+//! Runs the *control* of a run whose system did not recover. The faults may not be the cause: the
+//! load may have filled a queue or hit a rate limit. Or the user's test command, the *suite*, may
+//! trip over data that it left behind itself. So the control repeats the load or the suite on a
+//! fresh system, without faults. If that fails too, the system may not be to blame.
 //!
 //! The control repeats a suite one more time than it passed in the run. It then kills the suite
 //! partway through, at several points, and the suite must pass after each kill.
 //!
 //! The control repeats a load until more operations have succeeded than in the run. It abandons a
 //! load that needs over two minutes. A system counts as deadlocked if it hangs for 65 s, and still
-//! hangs when its clients have stopped for the recovery limit. These times are the defaults.
+//! hangs when its clients have stopped for the *recovery limit*. That is the time in which a system
+//! must serve again after a heal, 30 s. These times are the defaults.
+//!
+//! A run that had no fault needs no fresh system; see `watch_faultless_hang`.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -38,7 +42,8 @@ const ROUND_TIME: Duration = Duration::from_secs(1);
 /// and the run's probes and failed requests used that up too.
 const MARGIN_DIVISOR: u64 = 4;
 
-/// The time by which the pause before the last probe may overrun its deadline.
+/// The time by which `probes::await_answer` may overrun its deadline, because it sleeps between
+/// its probes.
 const LAST_PROBE_TIME: Duration = Duration::from_secs(1);
 
 impl Conductor<'_> {
@@ -46,8 +51,8 @@ impl Conductor<'_> {
     /// is whether they recover once the clients stop.
     pub async fn watch_faultless_hang(&mut self) {
         let run = &self.running.live.run;
-        // `course` has the observations of this run, and `load` the amount of work before its
-        // outage.
+        // `self.course` has the observations of this run. A `LoadCourse` is the amount of work that
+        // it did before its outage.
         let load = LoadCourse::before_outage(&self.plan, &self.course, &run.meter());
         // A lapse is a time in which the system served nothing for longer than the recovery limit.
         let (Some(load), Some(lapse)) = (load, find_faultless_hang(&self.plan, &self.course))
@@ -82,14 +87,14 @@ impl Conductor<'_> {
         side_services::await_jobs(&self.running.live).await;
 
         match experiment {
-            Experiment::Load(course) => self.repeat_load(course, end).await,
-            Experiment::Suite(course) => {
+            Experiment::Load(failed_load) => self.repeat_load(failed_load, end).await,
+            Experiment::Suite(failed_suite) => {
                 run.enter_phase(Phase::Load);
                 let tests = self.tests.as_ref().expect("the run had tests");
                 // Check whether the data that earlier or killed executions leave behind makes the
                 // suite fail.
                 tests
-                    .try_leftovers(course, self.plan.deadlines.overtime())
+                    .try_leftovers(failed_suite, self.plan.deadlines.overtime())
                     .await
             }
         }
@@ -97,7 +102,7 @@ impl Conductor<'_> {
 
     async fn repeat_load(
         &self,
-        course: LoadCourse,
+        failed_load: LoadCourse,
         end: Instant,
     ) -> anyhow::Result<ControlOutcome> {
         let run = &self.running.live.run;
@@ -115,23 +120,24 @@ impl Conductor<'_> {
         // Leave enough time before `end` to detect a lapse.
         let time = left.saturating_sub(self.plan.recovery_limit());
         let time = time.min(self.plan.deadlines.control());
+        // Use the same loop of rounds as the run did, so that the reads after each round recur too.
         let mut stage = LiveStage::new(self.running_load(&nemesis), Schedule::default());
         let mut supply = CalmRounds {
             run,
-            goal: course,
+            failed_load,
             deadline: Instant::now() + time,
         };
-        let mut own_course = Course::default();
-        let mut rounds = RoundLoop::new(&self.plan, run, self.live_check, &mut own_course);
+        let mut observed = Course::default();
+        let mut rounds = RoundLoop::new(&self.plan, run, self.live_check, &mut observed);
         rounds.ends_at_violation = false;
         Box::pin(rounds.run(&mut stage, &mut supply)).await?;
 
         // A breakdown is a round after which the system did not work. A lapse is one of its
         // symptoms.
-        let Some(breakdown) = own_course.breakdown else {
+        let Some(breakdown) = observed.breakdown else {
             return Ok(if stage.has_failed() {
                 ControlOutcome::Failed("a node ended".to_owned())
-            } else if supply.has_reached_goal() {
+            } else if supply.has_done_enough() {
                 ControlOutcome::Healthy
             } else {
                 ControlOutcome::Incomplete(format!("it took the load for only {}", HumanTime(time)))
@@ -147,7 +153,7 @@ impl Conductor<'_> {
         let watch_end = Instant::now() + time_to_watch(&self.plan, &breakdown.time, run.now());
         // `has_hung` says that the last requests of the failed run got no response, rather than an
         // error.
-        let can_tell = course.has_hung && watch_end + LAST_PROBE_TIME <= end;
+        let can_tell = failed_load.has_hung && watch_end + LAST_PROBE_TIME <= end;
         if can_tell && probes::await_answer(run, watch_end).await.is_err() {
             return Ok(ControlOutcome::Deadlocked);
         }
@@ -159,41 +165,40 @@ impl Conductor<'_> {
     }
 }
 
-/// Returns the remaining time in which a system without clients may still recover from a hang. The
-/// window of a rate limit began before the hang, and a queue shrinks only after the clients have
-/// stopped.
+/// Returns how much longer to watch a system that hangs, once its clients have stopped. Two
+/// harmless causes must have had time to pass before the hang counts as a deadlock:
+///
+/// - A rate limit. Most count by the minute, and that minute began before the hang did.
+/// - A long queue of requests. It shrinks only after the clients have stopped.
 fn time_to_watch(plan: &Plan, hang: &Range<Duration>, now: Duration) -> Duration {
-    let window_end = hang.start + plan.deadlines.hang();
-    let queue_end = hang.end + plan.recovery_limit();
-    window_end.max(queue_end).saturating_sub(now)
+    let rate_limit_over = hang.start + plan.deadlines.hang();
+    let queue_drained = hang.end + plan.recovery_limit();
+    rate_limit_over.max(queue_drained).saturating_sub(now)
 }
 
 /// Supplies rounds without faults, until the fresh system has done more work than the system of the
 /// failed run.
 struct CalmRounds<'a> {
     run: &'a RunState,
-    goal: LoadCourse,
+    failed_load: LoadCourse,
     deadline: Instant,
 }
 
 impl CalmRounds<'_> {
-    fn has_reached_goal(&self) -> bool {
+    fn has_done_enough(&self) -> bool {
         let meter = self.run.meter();
-        let counts = [
-            (meter.phase(Phase::Load).counts.ok, self.goal.successes),
-            (meter.load_writes, self.goal.writes),
-        ];
+        let successes = meter.phase(Phase::Load).counts.ok;
+        let exceeds = |done: u64, in_run: u64| done >= in_run + in_run / MARGIN_DIVISOR;
         // Also require one successful operation, in case the failed run had none.
-        counts
-            .iter()
-            .all(|(done, goal)| *done >= goal + goal / MARGIN_DIVISOR)
-            && counts[0].0 > 0
+        exceeds(successes, self.failed_load.successes)
+            && exceeds(meter.load_writes, self.failed_load.writes)
+            && successes > 0
     }
 }
 
 impl<S> Supply<S> for CalmRounds<'_> {
     async fn next_round(&mut self, _: &mut S) -> Option<Round> {
-        if self.has_reached_goal() || Instant::now() >= self.deadline {
+        if self.has_done_enough() || Instant::now() >= self.deadline {
             return None;
         }
         Some(calm_round(ROUND_TIME, Timing::Now))

@@ -1,4 +1,9 @@
-//! Gives the replicas of a converging workload time to agree. The reads are not recorded.
+//! Gives the replicas of a *converging* workload time to agree. Such a workload, as `g-set` or
+//! `pn-counter`, tests a CRDT: any node takes updates, and the nodes must have the same value only
+//! some time after the last one.
+//!
+//! `read_back` waits for that between two rounds, and `await_agreement` before the final reads.
+//! Both read at every node again and again, and record none of these reads in the history.
 
 use std::time::Duration;
 
@@ -19,60 +24,69 @@ use crate::extra_time::ExtraTime;
 use crate::settling::poll_interval;
 
 /// Waits for the replicas to agree. Returns the result of comparing their final values, or `None`
-/// if the workload needs no time to agree. `extra` extends the wait if the host is overloaded.
+/// if the workload does not converge. Of the type `Digests`, only `Agree`, `Disagree` and
+/// `NothingToCompare` occur. `extra` extends the wait if the host is overloaded.
 pub async fn await_agreement(
     run: &RunState,
     deadlines: Deadlines,
     extra: &mut ExtraTime<'_>,
 ) -> Option<Digests> {
-    // First, whatever the workload, wait until the reads that should find something do so at every
-    // node. For logs, these poll the last known offsets.
+    // The workload `log` does not converge, but also needs a wait before its final reads: until
+    // every node has the last known message of each log. Other workloads have no such reads.
     let awaited = run.workload().awaited_reads();
     let is_empty = |it: &Value| *it == Value::Null || *it == Value::List(Vec::new());
     let until = Instant::now() + deadlines.log_catch_up();
     probes::await_values(run, &awaited, until, is_empty).await;
 
-    let settles = run.workload().settle_time();
-    if settles.is_zero() {
+    // The workload sets the usual limit, and the manifest's `limits.settle` may raise it.
+    let usual_limit = run.workload().settle_time();
+    if usual_limit.is_zero() {
         return None;
     }
-    let settles = settles.max(run.promised_settle);
+    let time_to_agree = usual_limit.max(run.promised_settle);
     run.enter_phase(Phase::Agreement);
 
     let (began, probe) = (Instant::now(), run.workload().probe());
-    // Keep the last conclusive result, because the deadline may cut the last round short.
-    let mut seen = Digests::NothingToCompare;
+    // Keep the last conclusive result, because the deadline may cut the last reads short.
+    let mut result = Digests::NothingToCompare;
     let mut held_before = Vec::new();
-    let mut deadline = began + settles;
+    let mut deadline = began + time_to_agree;
     loop {
         let asked = Instant::now();
-        let Round { held, is_at_rest } = read_all_nodes(run, &probe, deadline).await;
+        let NodeValues {
+            held,
+            have_all_updates,
+        } = read_all_nodes(run, &probe, deadline).await;
         let has_all_nodes = held.len() == run.client_plans().len();
-        // Report how long these reads took, and whether they found no change.
+        // An overloaded host does not explain nodes that respond promptly and make no progress. So
+        // tell `extra` how long these reads took, and whether they found no change.
         extra.note_look(asked.elapsed(), has_all_nodes && held == held_before);
 
-        let other = held.iter().find(|(_, value)| *value != held[0].1);
-        let is_even = has_all_nodes && other.is_none();
-        if let Some((node, value)) = other {
-            let [first, second] = [&held[0].1, value].map(describe_value);
-            let waited = began.elapsed().clamp(settles, deadline - began);
-            let (time, one) = (HumanTime(waited), &held[0].0);
-            seen = Digests::Disagree(format!(
+        let differing = held.iter().find(|(_, value)| *value != held[0].1);
+        let all_agree = has_all_nodes && differing.is_none();
+        if let Some((node, value)) = differing {
+            let (one, first_value) = &held[0];
+            let [first, second] = [first_value, value].map(describe_value);
+            let waited = began.elapsed().clamp(time_to_agree, deadline - began);
+            let time = HumanTime(waited);
+            result = Digests::Disagree(format!(
                 "{time} after the last update, {one} has {first}, and {node} has {second}"
             ));
-        } else if is_even && held.len() > 1 {
-            seen = Digests::Agree(held.len());
+        } else if all_agree && held.len() > 1 {
+            result = Digests::Agree(held.len());
         }
 
         // After updates with an unknown outcome, the final value is not known. Then accept
         // agreement after a quarter of the time.
-        let may_end = is_at_rest || began.elapsed() >= settles / 4;
-        if is_even && may_end {
+        let may_end = have_all_updates || began.elapsed() >= time_to_agree / 4;
+        if all_agree && may_end {
             break;
         }
-        if began.elapsed() >= settles {
+        if began.elapsed() >= time_to_agree {
             // Only a disagreement gets extra time, and only if an overloaded host may explain it.
-            if !matches!(seen, Digests::Disagree(_)) || !extra.extends(began..began + settles) {
+            if !matches!(result, Digests::Disagree(_))
+                || !extra.extends(began..began + time_to_agree)
+            {
                 break;
             }
             deadline = Instant::now() + run.options.timeout;
@@ -81,10 +95,10 @@ pub async fn await_agreement(
         sleep(REST_AFTER_FAILURE).await;
     }
 
-    // The checker gives replicas `SETTLE_TIME` after the last update, so the final reads must not
-    // begin sooner.
+    // The checker takes a read for final only if it comes `SETTLE_TIME` (1 s) after the last
+    // update. So the final reads must not begin sooner, however quickly the replicas have agreed.
     sleep_until(began + SETTLE_TIME).await;
-    Some(seen)
+    Some(result)
 }
 
 /// Waits between two rounds until all replicas have every update. The reads are not recorded: a
@@ -115,28 +129,28 @@ pub async fn read_back(run: &RunState, limit: Duration) -> Result<ReadBack, Symp
     }
 }
 
-/// The results of one read at each node. This is unrelated to a round of faults.
-struct Round {
+/// The results of one read at each node.
+struct NodeValues {
     /// The nodes that responded, with their values.
     held: Vec<(String, Value)>,
     /// True if every response has all updates.
-    is_at_rest: bool,
+    have_all_updates: bool,
 }
 
-async fn read_all_nodes(run: &RunState, read: &Invocation, deadline: Instant) -> Round {
-    let mut round = Round {
+async fn read_all_nodes(run: &RunState, read: &Invocation, deadline: Instant) -> NodeValues {
+    let mut values = NodeValues {
         held: Vec::new(),
-        is_at_rest: true,
+        have_all_updates: true,
     };
     for (index, plan) in run.client_plans().iter().enumerate() {
         if let Ok(Completion::Ok(value)) = timeout_at(deadline, run.invoke(index, read)).await {
-            round
+            values
                 .held
                 .push((node_name(plan.node), sorted(value.clone())));
-            round.is_at_rest &= run.workload().is_at_rest(&Completion::Ok(value));
+            values.have_all_updates &= run.workload().is_at_rest(&Completion::Ok(value));
         }
     }
-    round
+    values
 }
 
 /// Sorts a list and removes its duplicates, so that it compares as a set.
@@ -173,8 +187,9 @@ mod tests {
         client = { command = ['true'], workloads = ['g-set'] }";
 
     /// Waits for replicas of which n3 has `count` elements at each second, and the others have 100.
-    /// The limit is 180 s. Returns whether they agree in the end, whether the wait was made up for,
-    /// and its whole seconds.
+    /// The limit is 180 s, and the host withholds `withheld_ms` of each second from the nodes.
+    /// Returns whether they agree in the end, whether extra time gave them back what they had lost,
+    /// and the whole seconds of the wait.
     async fn wait(withheld_ms: u64, count: fn(u64) -> u64) -> (bool, bool, u64) {
         let system = tempfile::tempdir().unwrap();
         std::fs::write(system.path().join("system.toml"), MANIFEST).unwrap();
@@ -194,8 +209,8 @@ mod tests {
 
         let (began, host) = (Instant::now(), busy_host(withheld_ms));
         let mut extra = ExtraTime::new(&host, plan.deadlines);
-        let seen = await_agreement(&run, plan.deadlines, &mut extra).await;
-        let do_agree = matches!(seen, Some(Digests::Agree(_)));
+        let result = await_agreement(&run, plan.deadlines, &mut extra).await;
+        let do_agree = matches!(result, Some(Digests::Agree(_)));
         (do_agree, extra.is_made_up, began.elapsed().as_secs())
     }
 
@@ -214,6 +229,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn no_extra_time_is_spent_if_it_cannot_change_the_verdict() {
         assert_eq!(wait(0, |_| 61).await, (false, false, 180));
+        // At this rate, no extension could give the nodes enough time.
         assert_eq!(wait(990, |_| 61).await, (false, false, 180));
     }
 }

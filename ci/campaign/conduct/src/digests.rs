@@ -1,5 +1,7 @@
 //! Compares the replicas of a built-in system by the digests of their states. Replicas at the same
 //! applied position must have equal digests, and a healed node must catch up.
+//!
+//! `compare` checks both at the end of a run. `have_diverged` checks the first after a round.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,14 +19,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const NOOP_POLLS: u32 = 20;
 
 /// The time that replicas that have caught up may take to show the same position in one poll.
-const ALIGN_TIMEOUT: Duration = Duration::from_secs(10);
+const SAME_POSITION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The time that followers get to learn the last commit during the load: a few heartbeats.
-const ALIGNED_WITHIN: Duration = Duration::from_millis(200);
-const ALIGNED_POLL_INTERVAL: Duration = Duration::from_millis(10);
+/// The time after a round that open operations get to end, and then that followers get to learn the
+/// last commit: a few heartbeats.
+const FEW_HEARTBEATS: Duration = Duration::from_millis(200);
+const ROUND_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The time for which digests may differ when `have_diverged` checks them during the load. Replicas
-/// that merge their states need some rounds of gossip.
+/// The time for which digests may differ after a round. Replicas that merge their states, as CRDTs
+/// do, need some gossip to become equal. `compare` needs no such time, because the end of a run
+/// compares those replicas by their reads instead.
 const DIFFERENT_FOR: Duration = Duration::from_secs(10);
 
 /// Polls the replicas until all have the same position, two differ, or no lagging node makes
@@ -51,7 +55,7 @@ pub async fn compare(cluster: &LiveCluster, timeout: Duration) -> Digests {
         if let Some(ended) = comparison.on_poll(began.elapsed(), &replicas(&statuses), silent) {
             return ended;
         }
-        if comparison.is_stuck {
+        if comparison.needs_noop {
             // The count selects the node, so that successive operations go to different nodes.
             probes::send_noop(&cluster.run, comparison.noops as usize).await;
         }
@@ -68,7 +72,7 @@ pub async fn have_diverged(cluster: &LiveCluster) -> bool {
     }
 
     // Pause the clients, and wait briefly for their open operations to end.
-    let _pause = run.gate.close(ALIGNED_WITHIN).await;
+    let _pause = run.gate.close(FEW_HEARTBEATS).await;
     let began = Instant::now();
     loop {
         let replicas = replicas(&cluster.statuses().await);
@@ -78,12 +82,12 @@ pub async fn have_diverged(cluster: &LiveCluster) -> bool {
         let limit = if are_different {
             DIFFERENT_FOR
         } else {
-            ALIGNED_WITHIN
+            FEW_HEARTBEATS
         };
         if are_even && !are_different || began.elapsed() >= limit {
             return are_different;
         }
-        sleep(ALIGNED_POLL_INTERVAL).await;
+        sleep(ROUND_POLL_INTERVAL).await;
     }
 }
 
@@ -116,19 +120,27 @@ struct DigestPoller {
     /// The first replica that was seen at each position.
     seen: BTreeMap<u64, Replica>,
     /// The position that lagging nodes must reach: the most advanced one at the first poll.
-    goal: u64,
+    target: u64,
+    /// The highest position of each node so far.
     reached: BTreeMap<String, u64>,
-    /// The last time a node came closer to the goal, and the most advanced position then.
-    moved: (Duration, u64),
-    /// The number of polls without progress since `moved`.
+    /// The last time a node came closer to the target, and the most advanced position then.
+    last_progress: (Duration, u64),
+    /// The number of polls without progress since `last_progress`.
     idle_polls: u32,
-    /// True if the cluster should be sent another operation.
-    is_stuck: bool,
+    /// True if the caller should send the cluster an operation now, to make a lagging node move.
+    needs_noop: bool,
+    /// The number of such operations so far.
     noops: u32,
 }
 
 impl DigestPoller {
-    /// Processes a poll. Returns the result when it is clear.
+    /// Processes a poll, to which `silent` nodes have not responded. Returns the first result that
+    /// applies, or `None` if the polls must go on:
+    ///
+    /// 1. `Different`: two replicas had different digests at the same position.
+    /// 2. `Equal`: all replicas are at the same position.
+    /// 3. `Behind`: a node stayed below the target for the whole timeout, while others advanced.
+    /// 4. `Apart`: nothing has changed for a long time, but no node can be blamed.
     fn on_poll(&mut self, now: Duration, replicas: &[Replica], silent: usize) -> Option<Digests> {
         if let Some((one, other)) = mismatch(&mut self.seen, replicas) {
             return Some(Digests::Different(one, other));
@@ -143,65 +155,64 @@ impl DigestPoller {
         let ahead = replicas.iter().max_by_key(|replica| replica.applied);
         let front = ahead.map_or(0, |ahead| ahead.applied);
         if self.reached.is_empty() {
-            self.goal = front;
+            self.target = front;
         }
         if self.has_advanced(replicas) {
-            self.moved = (now, front);
+            self.last_progress = (now, front);
             self.idle_polls = 0;
         } else if silent == 0 {
             self.idle_polls += 1;
         }
 
-        // `stays` is the replica that stays furthest behind, if any has not reached the goal.
-        let stays = self.slowest(replicas);
-        // Nudge a lagging node with an operation every `NOOP_POLLS` idle polls, until the timeout.
-        self.is_stuck = stays.is_some()
-            && (self.idle_polls > 0 && self.idle_polls.is_multiple_of(NOOP_POLLS))
-            && POLL_INTERVAL * NOOP_POLLS * self.noops < self.timeout;
-        self.noops += u32::from(self.is_stuck);
+        let laggard = self.slowest(replicas);
+        // Ask for an operation every `NOOP_POLLS` idle polls, for as many as fit into the timeout.
+        let is_noop_due = self.idle_polls > 0 && self.idle_polls.is_multiple_of(NOOP_POLLS);
+        let has_noops_left = POLL_INTERVAL * NOOP_POLLS * self.noops < self.timeout;
+        self.needs_noop = laggard.is_some() && is_noop_due && has_noops_left;
+        self.noops += u32::from(self.needs_noop);
 
-        let (since, front_then) = self.moved;
-        let still = now.saturating_sub(since);
+        let (since, front_then) = self.last_progress;
+        let without_progress = now.saturating_sub(since);
         // Blame a node only if others have advanced meanwhile. A node that has applied nothing may
         // be a *spare*: one that runs, but is not a member yet.
-        if let (Some(stays), Some(ahead)) = (stays.filter(|it| it.applied > 0), ahead)
+        if let (Some(laggard), Some(ahead)) = (laggard.filter(|it| it.applied > 0), ahead)
             && POLL_INTERVAL * self.idle_polls >= self.timeout
             && front > front_then
         {
             return Some(Digests::Behind(ReplicaLag {
-                stays: stays.clone(),
+                stays: laggard.clone(),
                 ahead: ahead.clone(),
-                still_ms: still.as_millis() as u64,
+                still_ms: without_progress.as_millis() as u64,
             }));
         }
 
         // No node can be blamed. After a further limit, give up with `Apart`: the replicas never
         // reached the same position, so they could not be compared.
-        let limit = match stays {
+        let limit = match laggard {
             Some(_) => 2 * self.timeout,
-            None => self.timeout.min(ALIGN_TIMEOUT),
+            None => self.timeout.min(SAME_POSITION_TIMEOUT),
         };
-        if still < limit {
+        if without_progress < limit {
             return None;
         }
         Some(Digests::Apart(replicas.to_vec(), silent))
     }
 
-    /// Records the replicas' positions, and returns whether a node below the goal has advanced.
+    /// Records the replicas' positions, and returns whether a node below the target has advanced.
     fn has_advanced(&mut self, replicas: &[Replica]) -> bool {
         let mut nearer = false;
         for replica in replicas {
             let reached = self.reached.entry(replica.node.clone()).or_insert(0);
-            nearer |= replica.applied > *reached && *reached < self.goal;
+            nearer |= replica.applied > *reached && *reached < self.target;
             *reached = replica.applied.max(*reached);
         }
         nearer
     }
 
-    /// Returns the slowest replica below the goal. A replica at position 0 may be a spare, so any
+    /// Returns the slowest replica below the target. A replica at position 0 may be a spare, so any
     /// other comes first.
     fn slowest<'a>(&self, replicas: &'a [Replica]) -> Option<&'a Replica> {
-        let is_behind = |it: &&Replica| self.reached[&it.node] < self.goal;
+        let is_behind = |it: &&Replica| self.reached[&it.node] < self.target;
         let behind = replicas.iter().filter(is_behind);
         behind.min_by_key(|replica| (replica.applied == 0, replica.applied))
     }

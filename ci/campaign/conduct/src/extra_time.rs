@@ -1,17 +1,19 @@
-//! Extends a wait for reads if an overloaded host has taken time from it. After the heal, a run
-//! repeats its reads until they are right or a limit passes. Those loops ask `ExtraTime` before
-//! they give up.
+//! Extends a wait for reads if an overloaded host has taken time from it.
 //!
-//! A busy host explains a system that is slow, but not one that makes no progress. So the wait
-//! continues after its limit. If the nodes then get the time that they need, respond promptly, and
-//! change nothing, the host is no excuse. All timers of the system have had their limit by then.
+//! After the heal, a run repeats some reads until they are right or a limit passes. One repetition
+//! is a *look*. Reads that are still wrong at the limit are a violation. But if the host was
+//! overloaded, the nodes may only have lacked processor or disk time, and the verdict is unknown.
 //!
-//! A *look* is one repetition of the reads.
+//! A busy host explains a system that is slow, but not one that makes no progress. So those loops
+//! ask `ExtraTime` before they give up, and on such a host they go on. With the default deadlines:
 //!
-//! With the default deadlines, the wait continues for at most as long again, or for 30 s if that is
-//! longer. The violation counts if no response changes while the nodes get another 10 s of
-//! processor and disk time. Time lost to the overload is not part of those 10 s. Every look in them
-//! must take at most a second.
+//! - The wait continues for at most as long again, or for 30 s if that is longer.
+//! - The violation counts after all if no response changes while the nodes are *given* another
+//!   10 s. Time that the host withholds is not given: if it withholds 60 %, that takes 25 s.
+//! - Every look in that time must take at most a second.
+//!
+//! The 10 s are enough, because the system's own timers, such as those for retries, follow the
+//! clock. They have already had the whole limit in which to expire.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -31,8 +33,8 @@ pub struct ExtraTime<'a> {
     deadlines: Deadlines,
     /// The end of the last look that was slow, or showed a change.
     still_since: Instant,
-    /// True if the nodes have had enough time after the limit to make up for the lost time, so that
-    /// the host is no excuse.
+    /// True if the extension has made up for the lost time, and the nodes still made no progress.
+    /// The overload then does not explain their wrong reads.
     pub is_made_up: bool,
 }
 
@@ -57,22 +59,23 @@ impl<'a> ExtraTime<'a> {
     /// Returns whether a wait continues after its `planned` time.
     pub fn extends(&mut self, planned: Range<Instant>) -> bool {
         let (machine, now) = (self.machine.lock(), Instant::now());
-        let in_log = |time: Range<Instant>| time.start.into_std()..time.end.into_std();
-        if machine.shortage(&in_log(planned.start..now)).is_none() {
+        let as_std = |time: Range<Instant>| time.start.into_std()..time.end.into_std();
+        let was_overloaded = machine.shortage(&as_std(planned.start..now)).is_some();
+        if !was_overloaded {
             return false;
         }
 
         // The time that the nodes must get after the limit, without any change: 10 s by default.
         let needed = self.deadlines.overtime();
         let standstill = planned.end.max(self.still_since)..now;
-        self.is_made_up = machine.time_given(&in_log(standstill)) >= needed;
+        self.is_made_up = machine.time_given(&as_std(standstill)) >= needed;
 
         // The extension lasts at most `extra_max`: as long as the planned wait, or the general
         // deadline (30 s by default) if that is longer. Extend only if the host, at its rate so
         // far, can give the needed time within it. Otherwise the verdict stays unknown.
         let length = planned.end - planned.start;
         let extra_max = length.max(self.deadlines.service());
-        let given = machine.time_given(&in_log(planned.clone()));
+        let given = machine.time_given(&as_std(planned.clone()));
         let can_suffice = given.div_duration_f64(length) >= needed.div_duration_f64(extra_max);
         !self.is_made_up && can_suffice && now < planned.end + extra_max
     }

@@ -1,11 +1,22 @@
 //! Performs the reads at the end of a run: everything that clients wrote, through every node. Each
 //! round reads back a part of that in the same way.
 //!
-//! A node may refuse all reads because it is a standby, or refuse those of other shards. Every read
-//! needs a response from some node.
+//! Each node gets a few readers, which share the reads between them. A reader repeats a read that
+//! fails, and gives up once its node has responded to nothing for the limit `silence`. The result
+//! is a list of `MissedReads`, with an entry for each node that did not finish.
+//!
+//! Every read needs a response from some node. But a healthy node may *refuse* reads, which means
+//! that it fails them promptly. Its readers then stop sooner:
+//!
+//! | the node may be | its readers stop once | listed as missed |
+//! |---|---|---|
+//! | a standby, or a follower of the only leader | one other node has served all reads | yes |
+//! | the owner of some shards | the nodes have served all reads between them | no |
+//! | either, between rounds | the nodes have served all reads between them | no |
 //!
 //! The *recovery rule* watches these reads too. It demands that a node serves again within a limit,
-//! and calls a miss of that limit a *lapse*.
+//! and calls a miss of that limit a *lapse*. It expects that only of a node that has responded
+//! while no fault was in place, which `has_answered_probe` tells.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -40,13 +51,14 @@ const CATCH_UP_TIME: Duration = Duration::from_secs(2);
 
 /// The number of refusals in a row after which a reader pauses. A node with a few shards seldom
 /// refuses that many keys in a row, but a standby does.
-const REFUSALS_UNTIL_REST: usize = 8;
+const REFUSALS_UNTIL_PAUSE: usize = 8;
 
 /// The time above which a failure may be a timeout of the client. A node refuses far more quickly.
 const SLOW_FAILURE: Duration = Duration::from_millis(450);
 
-/// The number of extra timeouts that a hanging read gets. The recovery rule needs three failures
-/// after the last success of any reader.
+/// The number of extra timeouts that a hanging read gets. The recovery rule finds a lapse only
+/// after three failures since the last success of any reader, and each takes a whole timeout here.
+/// This leaves one to spare.
 const TIMEOUTS_MAX: u32 = 4;
 
 /// The progress of the reads at all nodes. Reads and nodes are identified by their positions.
@@ -95,6 +107,7 @@ struct ReadLimits {
     catches_up_by: Instant,
     /// The number of clients at each node.
     readers: usize,
+    /// True at the end of the run, and false between rounds.
     is_final: bool,
 }
 
@@ -182,9 +195,11 @@ pub async fn read_between_rounds(
     // response from them either.
     nodes.retain(|index| run.recovery().has_answered_probe(run.plans[*index].node));
 
-    let readers = match run.system.described_in() {
-        Some(_) => reads.len().div_ceil(READS_PER_CONNECTION).min(READERS),
-        None => reads.len().min(BUILT_IN_READERS),
+    let has_manifest = run.system.described_in().is_some();
+    let readers = if has_manifest {
+        reads.len().div_ceil(READS_PER_CONNECTION).min(READERS)
+    } else {
+        reads.len().min(BUILT_IN_READERS)
     };
     let limits = ReadLimits {
         silence: recovery::request_limit(run),
@@ -305,22 +320,16 @@ impl FinalReader {
                 }
             }
 
-            // Try every read at least once, so that each replica of a shard is asked even if
-            // another was quicker.
             untried = untried.saturating_sub(1);
-            if untried == 0 && self.board.lock().shows_shards() {
+            let has_tried_all = untried == 0;
+            if self.may_stop_early(has_tried_all) {
                 return Ok(None);
             }
-            // Between rounds, a possible follower may stop once other nodes have served everything.
-            // It need not try all its reads if it has not served a single one.
-            let is_done_here = untried == 0 || self.answers.lock().count == 0;
-            if is_done_here && self.may_leave_reads() && self.board.lock().unread.is_empty() {
-                return Ok(None);
-            }
-            // Back off from a node that keeps refusing, unless it only lacks those shards.
-            if refusals >= reads.len().clamp(1, REFUSALS_UNTIL_REST)
-                && !self.board.lock().shows_shards()
-            {
+
+            // Back off from a node that keeps refusing, unless it only lacks those shards. If few
+            // reads are left, one refusal of each is enough.
+            let keeps_refusing = refusals >= reads.len().clamp(1, REFUSALS_UNTIL_PAUSE);
+            if keeps_refusing && !self.board.lock().shows_shards() {
                 refusals = 0;
                 sleep(REST_AFTER_FAILURE).await;
             }
@@ -332,6 +341,20 @@ impl FinalReader {
             self.board.lock().has_whole_node = true;
         }
         Ok(None)
+    }
+
+    /// Returns whether this reader may drop its remaining reads, because other nodes have served
+    /// them.
+    fn may_stop_early(&self, has_tried_all: bool) -> bool {
+        // With shards, try every read once all the same, so that each replica of a shard is asked
+        // even if another was quicker.
+        if has_tried_all && self.board.lock().shows_shards() {
+            return true;
+        }
+        // Between rounds, a possible follower need not try them all if it has not served a single
+        // one.
+        let has_tried_enough = has_tried_all || self.answers.lock().count == 0;
+        has_tried_enough && self.may_leave_reads() && self.board.lock().unread.is_empty()
     }
 
     fn note_read(&self, position: usize) {
@@ -347,7 +370,8 @@ impl FinalReader {
         }
     }
 
-    /// Performs a read, and those that must follow it: a log or a queue is read in parts.
+    /// Performs a read, and those that must follow it: a log or a queue is read in parts. Returns
+    /// `None` once it is complete.
     async fn read_to_end(&mut self, mut read: Invocation) -> anyhow::Result<Option<Unanswered>> {
         // Set a deadline, because a faulty queue may never run empty. Double the limit, so that a
         // node that responds late still has the usual time.
@@ -358,7 +382,7 @@ impl FinalReader {
                 Ok(answer) => answer,
                 Err(missed) => return Ok(Some(missed)),
             };
-            match self.judge_answer(&read, &answer) {
+            match self.next_step(&read, &answer) {
                 ReadProgress::Complete => return Ok(None),
                 ReadProgress::Continue(next) => read = next,
                 ReadProgress::Behind => sleep(REST_AFTER_FAILURE).await,
@@ -367,8 +391,10 @@ impl FinalReader {
         Ok(Some(Unanswered::Missed(self.missed_read(&read))))
     }
 
-    /// Decides what follows a response. A read is `Behind` only while there is time to repeat it.
-    fn judge_answer(&self, read: &Invocation, answer: &Completion) -> ReadProgress {
+    /// Decides what follows a response: nothing (`Complete`), a read of the next part (`Continue`),
+    /// or the same read again after a pause (`Behind`). A read is `Behind` only while there is time
+    /// to repeat it.
+    fn next_step(&self, read: &Invocation, answer: &Completion) -> ReadProgress {
         let now = Instant::now();
         let workload = self.run.workload();
         if !workload.is_at_rest(answer) {
@@ -384,15 +410,18 @@ impl FinalReader {
         let Completion::Ok(value) = answer else {
             return ReadProgress::Complete;
         };
-        let mut unread = self.run.unread_writes();
+        // Every acknowledged write should show in a final read. Tick off those in this response.
+        let mut unseen_writes = self.run.unread_writes();
         if self.limits.is_final {
-            unread.remove_read(read, value);
+            unseen_writes.remove_read(read, value);
         }
 
         match workload.read_progress(read, value) {
             next @ ReadProgress::Continue(_) => next,
+            // The node has had its time to catch up, so leave the response to the checker.
             _ if now >= self.limits.catches_up_by => ReadProgress::Complete,
-            _ if unread.has_write_for(read) => ReadProgress::Behind,
+            // A key of this read has a write that no node has shown yet.
+            _ if unseen_writes.has_write_for(read) => ReadProgress::Behind,
             progress => progress,
         }
     }
@@ -440,7 +469,8 @@ impl FinalReader {
                     ..self.missed_read(read)
                 })));
             }
-            // Where refusals are expected, try the other reads first.
+            // Try the other reads first if refusals are expected: the system declares standbys, the
+            // node may be a follower, or many requests were refused even before the first fault.
             if refused
                 && (self.run.has_standbys
                     || self.may_leave_reads()
@@ -463,17 +493,17 @@ impl FinalReader {
     fn has_asked_enough(&self, silence: Duration, is_refused: bool) -> bool {
         let (rule, mut limit) = (self.run.recovery(), self.limits.silence);
         // The rule expects a response from a node that has responded before and does not refuse.
-        // Give such a node further timeouts if this wait is meant to outlast the rule's limit, and
-        // the rule has found no lapse yet.
-        let is_owed = !is_refused && rule.has_answered_probe(self.run.plans[self.index].node);
-        if is_owed && limit > rule.limit() && rule.lapse().is_none() {
+        let must_respond = !is_refused && rule.has_answered_probe(self.run.plans[self.index].node);
+        // A run that has already failed passes a limit below that of the rule, and wants no lapse.
+        let waits_for_lapse = limit > rule.limit();
+        if must_respond && waits_for_lapse && rule.lapse().is_none() {
             limit += TIMEOUTS_MAX * self.run.options.timeout;
         }
         silence >= limit
     }
 
     /// Returns whether this node may skip reads that another node has served: only between rounds,
-    /// and if it may be a follower.
+    /// and only if the nodes may have roles, such as follower, in which they refuse reads.
     fn may_leave_reads(&self) -> bool {
         !self.limits.is_final && self.run.recovery().has_roles()
     }

@@ -1,12 +1,15 @@
-//! Waits for the jobs of the workload `jobs`.
+//! Waits for the jobs of the workload `jobs`, which tests a job queue. Clients `submit` numbered
+//! jobs, the system's background workers execute them, and the read `runs` returns how often a job
+//! has been executed. Every accepted job must run in the end.
 //!
-//! ```text
-//!   no job runs within the limit ── final reads ── one more job ── final reads
-//! ```
+//! | method | when | waits until |
+//! |---|---|---|
+//! | `try_without_faults` | before the load | one job has run, which shows that the setup works |
+//! | `check_workers` | after a round | a new job has run |
+//! | `settle` | after the last heal | all jobs have run |
+//! | `await_repeats` | after that | the queue has had time to run a job twice |
 //!
-//! A *final* read tells the checker that a job has had all its time, so a job that has not run by
-//! then is overdue. The new job lets the checker tell a lost job from a stalled one, and both from
-//! stalled workers.
+//! If the second or the third wait fails, `probe_overdue` puts the evidence into the history.
 
 use std::time::Duration;
 
@@ -23,7 +26,8 @@ use tribunal_workload::{Jobs, REST_AFTER_FAILURE};
 use super::recovery;
 use super::settling::{BACKLOG_FACTOR, poll_interval};
 
-/// Once the new job has run, those that it has woken up get this time to follow.
+/// The time that overdue jobs get after a new job has run. Some queues look for abandoned jobs only
+/// when a new one arrives.
 const WAKE_UP_TIME: Duration = Duration::from_secs(5);
 
 /// A worker that is restarting or connecting again may miss a job in this time, and wait for the next one.
@@ -35,7 +39,7 @@ pub struct JobWatch<'a> {
     limit: Duration,
     /// The time in which a job that a fault has left behind must run.
     settle: Duration,
-    /// The position of the node that it asks. After an error, it asks the next one.
+    /// The position of the node to ask. An error moves it on to the next node.
     index: usize,
     client: Option<(u64, Box<dyn Client>)>,
     last_error: String,
@@ -45,7 +49,8 @@ pub struct JobWatch<'a> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Progress {
     Done,
-    /// Jobs were still running when the wait had taken `BACKLOG_FACTOR` times its limit.
+    /// The workers were still getting through jobs when the wait had taken `BACKLOG_FACTOR` (4)
+    /// times its limit.
     Slow,
     /// No job ran for the whole limit.
     Stopped,
@@ -68,6 +73,7 @@ impl<'a> JobWatch<'a> {
     /// Refuses a system that runs no job without faults, and a driver that cannot tell.
     pub async fn try_without_faults(&mut self) -> anyhow::Result<()> {
         let (name, limit) = (self.run.system.name(), self.limit);
+        // The workload's probe asks for a job that no client submits.
         let probe = self.run.workload().probe();
         if let Some(answer) = self.perform(&probe).await?
             && !matches!(answer, Value::Null | Value::Int(0))
@@ -120,7 +126,8 @@ impl<'a> JobWatch<'a> {
         Ok(Some(Symptom::StalledJobs))
     }
 
-    /// Waits after the load until all jobs have run, and submits none meanwhile.
+    /// Waits after the load until all jobs have run, and submits none meanwhile. The result is
+    /// `Right` if they have, `Shrinking` if the workers are only slow, and otherwise `Stalled`.
     pub async fn settle(&mut self) -> anyhow::Result<Settlement> {
         let began = Instant::now();
         let mut progress = self.await_all(RECONNECT_TIME.min(self.settle)).await?;
@@ -136,6 +143,7 @@ impl<'a> JobWatch<'a> {
         Ok(match progress {
             Progress::Done => Settlement::Right,
             Progress::Slow => Settlement::Shrinking {
+                // Each job counts as a key.
                 keys: self.jobs().count_pending(),
                 time: began.elapsed(),
             },
@@ -155,10 +163,12 @@ impl<'a> JobWatch<'a> {
         sleep(time).await;
     }
 
-    /// A queue may deliver old jobs in batches, as Celery does. A batch of mere repeats is progress too.
+    /// Waits for the queue to deliver the pending jobs again. It may deliver old jobs in batches,
+    /// as Celery does, and a batch may have only jobs that have run before. Such repeats show that
+    /// the queue is at work, so they start another wait.
     async fn await_redelivery(&mut self) -> anyhow::Result<Progress> {
         let mut repeats = self.count_repeats().await?;
-        // Repeat the wait while the number of repeats grows, but only a few times.
+        // As with any other progress, the limit may grow only by this factor.
         for _ in 0..BACKLOG_FACTOR {
             let progress = self.await_all(self.settle).await?;
             if progress != Progress::Stopped {
@@ -166,14 +176,16 @@ impl<'a> JobWatch<'a> {
             }
 
             let before = std::mem::replace(&mut repeats, self.count_repeats().await?);
-            if repeats <= before {
+            // An unknown count, `None`, is less than any known one.
+            let has_new_repeats = repeats > before;
+            if !has_new_repeats {
                 return Ok(Progress::Stopped);
             }
         }
         Ok(Progress::Slow)
     }
 
-    /// `None` if a read fails.
+    /// Counts the executions of all jobs, without the first of each. `None` if a read fails.
     async fn count_repeats(&mut self) -> anyhow::Result<Option<i64>> {
         let reads = self.run.workload().final_reads();
         let mut repeats = 0_i64;
@@ -187,22 +199,26 @@ impl<'a> JobWatch<'a> {
         Ok(Some(repeats))
     }
 
+    /// Records why jobs have not run: reads them as final, submits one more job, and reads them as
+    /// final again. A *final* read tells the checker that a job has had all its time, so a job that
+    /// has not run by then is *overdue*. The checker then tells three anomalies apart:
+    ///
+    /// - The new job does not run: the workers have stalled.
+    /// - The new job runs, and the overdue one does not: that job is lost.
+    /// - Both run: the overdue job had stalled until the new one woke the queue up.
     async fn probe_overdue(&mut self, limit: Duration) -> anyhow::Result<()> {
         self.read_finally().await?;
 
         let before = self.jobs().last_submitted();
-        if self.submit().await?
-            && self
-                .await_until(limit, &|jobs| jobs.last_done() > before)
-                .await?
-                == Progress::Done
-        {
+        let has_new_run = |jobs: &Jobs| jobs.last_done() > before;
+        if self.submit().await? && self.await_until(limit, &has_new_run).await? == Progress::Done {
             self.await_all(WAKE_UP_TIME.min(limit)).await?;
         }
         self.read_finally().await
     }
 
-    /// Only these reads are final. A job that a client submits later has not had its time.
+    /// Reads the pending jobs, and marks these reads as final. Later reads are not marked, because
+    /// a job that a client submits later has not had its time.
     async fn read_finally(&mut self) -> anyhow::Result<()> {
         // While this flag is set, reads are recorded as final.
         self.run.set_settle_time_up(true);
@@ -216,7 +232,8 @@ impl<'a> JobWatch<'a> {
             .await
     }
 
-    /// The limit begins again with each job that runs.
+    /// Reads the pending jobs again and again until `is_done`. The limit begins again with each job
+    /// that runs.
     async fn await_until(
         &mut self,
         limit: Duration,
@@ -226,7 +243,7 @@ impl<'a> JobWatch<'a> {
         let mut last_progress = began;
         let mut count = self.jobs().count_done();
         loop {
-            let quiet = last_progress.elapsed();
+            let without_progress = last_progress.elapsed();
             self.read_pending().await?;
             if is_done(&self.jobs()) {
                 return Ok(Progress::Done);
@@ -238,14 +255,15 @@ impl<'a> JobWatch<'a> {
                     return Ok(Progress::Slow);
                 }
                 (count, last_progress) = (latest, Instant::now());
-            } else if quiet >= limit {
+            } else if without_progress >= limit {
                 return Ok(Progress::Stopped);
             }
             sleep(poll_interval(last_progress.elapsed())).await;
         }
     }
 
-    /// Ends early if no node answers, because each read could take its timeout.
+    /// Asks once for each job that is not known to have run. Ends early if no node responds,
+    /// because each read could take its timeout.
     async fn read_pending(&mut self) -> anyhow::Result<()> {
         let mut reads = self.jobs().pending_reads();
         let mut failures = 0;
@@ -276,6 +294,7 @@ impl<'a> JobWatch<'a> {
         Ok(false)
     }
 
+    /// Performs and records an operation. Returns its value, or `None` if it did not succeed.
     async fn perform(&mut self, invocation: &Invocation) -> anyhow::Result<Option<Value>> {
         let (process, client) = self
             .client

@@ -1,4 +1,6 @@
-//! Records which node led when, as the nodes report it.
+//! Records which node led when, by polling every node with its probe during the load. The report
+//! draws the roles, and uses them to explain a violation. An *epoch* is a leader's term or ballot,
+//! and 0 if it is unknown.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -105,6 +107,15 @@ pub async fn finish(poller: NodePoller<RoleLog>, cluster: &LiveCluster) -> RoleL
 
 impl RoleLog {
     /// Adds the result of one poll. A node without a status is down.
+    ///
+    /// | the poll | `roles` | `leaders` |
+    /// |---|---|---|
+    /// | of a node that is down or `unasked` | its period ends | updated |
+    /// | prompt | updated | updated |
+    /// | slow, and the node leads | unchanged | updated |
+    /// | slow, and the node does not lead | unchanged | unchanged |
+    ///
+    /// A role is recorded for the time of the request, which a slow response says little about.
     fn add(&mut self, node: Node, time: Range<Duration>, status: Option<NodeStatus>) {
         let leader = status.as_ref().filter(|it| it.leads);
         if status.is_none() || self.unasked.contains(&node) {
@@ -118,7 +129,7 @@ impl RoleLog {
         }
 
         let leads = leader.map(|it| (it.epoch, it.led_for.unwrap_or_default()));
-        on_poll(&mut self.leaders, node, time.start, leads);
+        update_leaderships(&mut self.leaders, node, time.start, leads);
     }
 
     /// Extends the node's current period in a role, or begins a new one after a change or a gap.
@@ -143,14 +154,20 @@ impl RoleLog {
 }
 
 /// Updates the leaderships with one response. `leads` is the epoch in which the node leads, and for
-/// how long it has led.
-fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u64, Duration)>) {
+/// how long it has led. Unless the response continues the node's open leadership, that ends, and a
+/// new one begins if the node leads.
+fn update_leaderships(
+    all: &mut Vec<Leadership>,
+    node: Node,
+    at: Duration,
+    leads: Option<(u64, Duration)>,
+) {
     let (node, at_ms) = (node_name(node), at.as_millis() as u64);
     let mut last = all.iter_mut().rfind(|it| it.node == node);
 
-    // Epoch 0 means unknown, and continues the open leadership. A probe may pass before the log
-    // line with its term has been read. The harness also forgets a node's term when the node steps
-    // down.
+    // If either epoch is unknown, continue the open leadership, and keep the epoch that is known.
+    // An epoch may come from the node's log. So it is unknown at first if the probe passes before
+    // that line has been read, and at the end if the log already says that the node stepped down.
     if let (Some(last), Some((epoch, _))) = (&mut last, leads)
         && last.until_ms.is_none()
         && last.epoch.min(epoch) == 0
@@ -160,9 +177,9 @@ fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u
     }
 
     let is_same = |it: &&mut Leadership| leads.is_some_and(|(epoch, _)| epoch == it.epoch);
-    let goes_on = last.as_ref().is_some_and(is_same);
+    let has_same_epoch = last.as_ref().is_some_and(is_same);
     if let Some(last) = last {
-        if goes_on && last.until_ms.is_none() {
+        if has_same_epoch && last.until_ms.is_none() {
             return;
         }
         last.until_ms.get_or_insert(at_ms);
@@ -172,7 +189,7 @@ fn on_poll(all: &mut Vec<Leadership>, node: Node, at: Duration, leads: Option<(u
         epoch,
         // If the same epoch resumes, start at this poll, because a leader that was paused counts
         // the pause in its time.
-        from_ms: if goes_on {
+        from_ms: if has_same_epoch {
             at_ms
         } else {
             at.saturating_sub(led_for).as_millis() as u64
@@ -239,7 +256,7 @@ mod tests {
             (4, 16_000, Some((3, 3_900))),
         ] {
             let leads = leads.map(|(epoch, ms)| (epoch, Duration::from_millis(ms)));
-            on_poll(&mut leaders, node, Duration::from_millis(at), leads);
+            update_leaderships(&mut leaders, node, Duration::from_millis(at), leads);
         }
         let times = leaders.iter().map(|it| (it.from_ms, it.until_ms));
         let expected = [(0, Some(13_000)), (12_100, Some(15_000)), (16_000, None)];

@@ -9,8 +9,10 @@
 //!                         └── Ctrl-C, a violation or a flood: heal, then straight to ──────┘
 //! ```
 //!
-//! *Pressure* is a burst of contention without faults. In a *flood*, the nodes send each other
-//! messages without end.
+//! *Pressure* is a burst of contention without faults. The *load* has the clients and the faults.
+//! In *minority down*, a few nodes stay broken while the others must serve. *Quiet* is the wait for
+//! the recovery, and *digests* compares the states of the replicas. In a *flood*, the nodes send
+//! each other messages without end.
 //!
 //! This crate decides no verdict, and [`LiveCheck`] is its only way to a checker. An error is a
 //! mistake of the harness or of the user, and says nothing about the system.
@@ -109,8 +111,9 @@ pub struct Conductor<'a> {
     shares: Option<SharePoller>,
     /// Samples the times at which nodes send data to each other.
     calls: CallWatch,
-    /// Samples the load of the host.
+    /// Samples how busy the host is.
     machine: MachineWatch,
+    /// Checks all the time that the system serves again within its limit after a heal.
     recovery_watch: JoinSet<()>,
     /// The cluster. This field comes last, so that it is dropped after everything that uses the
     /// nodes.
@@ -177,7 +180,7 @@ impl<'a> Conductor<'a> {
         }
 
         if serves && !interrupt.is_set() {
-            // Faults on other machines would outlast the harness, so their heal is never abandoned.
+            // Faults on other hosts would outlast the harness, so their heal is never abandoned.
             let is_local = !self.plan.system.info.is_remote();
             // `overdue` completes if the load has not wound down some time after the deadline of
             // `--for`. Only a local run then gives up on the load.
@@ -215,7 +218,8 @@ impl<'a> Conductor<'a> {
         self.end_clients();
         let finished_jobs = self.finished_jobs();
         let machine = self.machine.finish();
-        // Stopping the nodes one after the other can cause elections, which do not count.
+        // End the record of leaders before the nodes stop. Stopping them one after the other can
+        // cause elections, which do not count.
         let RoleLog { leaders, roles, .. } = match self.leaders {
             Some(poller) => leaders::finish(poller, &self.running.live).await,
             None => RoleLog::default(),
@@ -229,7 +233,7 @@ impl<'a> Conductor<'a> {
         };
         let program =
             tested_program::find(&self.plan.system.info, &*run.system, &run.plans[0]).await;
-        // Nodes talk to each other while they shut down.
+        // Likewise, end the record of calls first, because nodes talk while they shut down.
         let call_times = self.calls.finish().await;
         let calls = live.links.observed_calls();
         if !keeps_running {
@@ -311,16 +315,17 @@ impl<'a> Conductor<'a> {
     /// Runs the user's tests and the maintenance commands once, before any fault. A failure at this
     /// stage says nothing about faults.
     async fn try_without_faults(&mut self) -> anyhow::Result<()> {
-        // Before any fault, let containers that only do one job finish. Only an exit tells such a
-        // container from a worker.
+        // Let containers with a single task, such as a migration, finish before a fault can hit
+        // them.
         if !self.schedule.faults.is_empty() {
             side_services::await_jobs(&self.running.live).await;
         }
         if let Some(tests) = &self.tests {
             tests.try_on(&mut self.running).await?;
         }
-        if let Some(mut jobs) = JobWatch::new(&self.running.live.run, &self.plan) {
-            jobs.try_without_faults().await?;
+        // If the workload tests a job queue, check that its workers run a job at all.
+        if let Some(mut queue) = JobWatch::new(&self.running.live.run, &self.plan) {
+            queue.try_without_faults().await?;
         }
         self.running.live.maintenance.try_all().await
     }

@@ -1,5 +1,13 @@
-//! Runs the load, in which clients and faults run at the same time, and then the heal. The
-//! observations go into the run's `Course`, from which the verdict is decided.
+//! Runs the load, in which clients and faults run at the same time, and then the heal. This is a
+//! part of the `Conductor`, which takes a run through its phases. `run_load` has these steps:
+//!
+//! 1. Start the observers, and run the burst of contention.
+//! 2. Adapt the *schedule*, the list of random faults, to what the start has shown.
+//! 3. Start the clients, the user's tests and the nemesis.
+//! 4. Play rounds of faults until there are no more, or until an event ends the load (`LoadEnd`).
+//! 5. Heal all faults, and wait for the open operations.
+//!
+//! The observations go into the run's `Course`, from which the verdict is decided.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,15 +46,18 @@ struct LoadTasks {
     /// The tasks that execute the user's tests. Antithesis calls such test commands drivers.
     drivers: JoinSet<anyhow::Result<()>>,
     nemesis: Nemesis,
-    /// The errors from recording the notices of the nemesis.
+    /// The errors from writing the nemesis's events to the history.
     errors: mpsc::UnboundedReceiver<anyhow::Error>,
 }
 
 /// The reason why the load has ended.
 enum LoadEnd {
+    /// The loop of rounds has ended by itself.
     AfterRounds,
     /// A violation ended the load. The phases after the heal still follow.
     Violation,
+    /// The run ends after the heal, without final reads. The cause is a violation that needs no
+    /// more evidence, or a mistake in the user's model.
     Stopped,
     Interrupted,
     /// The nodes send each other messages without end. The text describes the evidence.
@@ -77,13 +88,15 @@ impl Conductor<'_> {
             applied = pressure::apply(&self.plan, &live.run, self.live_check) => applied?,
             () = interrupt.wait() => {}
         }
-        // Generate the schedule again, from the connections and start times that were observed.
+        // The first schedule had to guess which services connect, and how slow they are to start.
+        // Both are known by now, so generate it again.
         tokio::select! {
             adapted = self.adapt_to_start() => adapted?,
             () = interrupt.wait() => {}
         }
 
         live.run.enter_phase(Phase::Load);
+        // Watch for transactions that stay prepared without a decision.
         self.in_doubt = in_doubt::spawn_poller(&live);
         let mut tasks = self.spawn_tasks();
         self.nemesis = Some(tasks.nemesis.clone());
@@ -91,7 +104,8 @@ impl Conductor<'_> {
 
         live.run.enter_phase(Phase::Heal);
         self.heal(&mut tasks, interrupt).await?;
-        // Wait for open writes that tested whether every shard serves.
+        // A wait for a failover sends writes of its own, to see if every shard serves. Let them
+        // end.
         shard_writes::finish(&live.run).await?;
         (self.schedule, self.course.rounds) = journal.finish(&tasks.nemesis, self.folder)?;
 
@@ -161,7 +175,8 @@ impl Conductor<'_> {
         }
     }
 
-    /// Waits until the load has tested enough, or something ends it early.
+    /// Plays the rounds until the load has tested enough, or something ends it early. Returns the
+    /// record of the faults, and the results of the scenarios.
     async fn await_load_end(
         &mut self,
         tasks: &mut LoadTasks,
@@ -174,24 +189,29 @@ impl Conductor<'_> {
         let flood = flood::await_flood(&self.plan.system, self.folder);
         let load = self.running_load(&tasks.nemesis);
 
+        // `supply` chooses the steps of each round, `stage` carries them out on the cluster, and
+        // `rounds` checks the system after each.
         let mut stage = LiveStage::new(load, self.schedule.clone());
         let mut supply = LoadSupply::new(&stage);
         let mut rounds = RoundLoop::new(&self.plan, run, self.live_check, &mut course);
-        let mut seen = None;
+        let mut violation_seen_at = None;
 
         let end = tokio::select! {
             done = Box::pin(rounds.run(&mut stage, &mut supply)) => done.map(|()| LoadEnd::AfterRounds)?,
+            // The manifest's `[maintenance]` commands run alongside.
             () = live.maintenance.run_during_load() => unreachable!("it never ends"),
 
             // These events end the run early.
             flood = flood => LoadEnd::Flood(flood),
-            end = await_violation(load, self.live_check, &mut seen) => end,
+            end = await_violation(load, self.live_check, &mut violation_seen_at) => end,
             () = run.await_own_failure() => LoadEnd::Stopped,
             () = interrupt.wait() => LoadEnd::Interrupted,
             Err(error) = join_all(&mut tasks.drivers) => {
                 // A test that fails before the first fault returns a usage error, which blames the
                 // user's set-up. That blame is wrong if the system itself has failed.
-                if !is_usage(&error) || exits.is_empty() && !run.outputs.has_violation() {
+                let is_due_to_system =
+                    is_usage(&error) && (!exits.is_empty() || run.outputs.has_violation());
+                if !is_due_to_system {
                     return Err(error);
                 }
                 LoadEnd::Stopped
@@ -208,14 +228,16 @@ impl Conductor<'_> {
         tasks.workers.stop();
         drop(rounds);
 
-        // A breakdown is a system that did not work again after a round. The uptime shows whether a
-        // load tested enough, and is left out if a failure ended the load.
+        // A breakdown is a system that did not work again after a round. The uptime is the part of
+        // the load in which the cluster served. It shows whether the load tested enough, and is
+        // left out if a failure ended the load.
         let has_failed = course.has_failed_round || course.breakdown.is_some();
         if matches!(end, LoadEnd::AfterRounds | LoadEnd::Interrupted) && !has_failed {
             course.uptime = supply.uptime.take().or_else(|| Some(load.uptime()));
         }
         end.add_to(&mut course);
-        course.violation_seen = seen.or(course.violation_seen);
+        course.violation_seen = violation_seen_at.or(course.violation_seen);
+        // The reason why a scenario of the user's file did not get its rounds, if one did not.
         course.unreached = supply.unreached.take();
 
         let records = stage.finish(&mut course);
@@ -284,16 +306,17 @@ impl Conductor<'_> {
 async fn await_violation(
     load: RunningLoad<'_>,
     live_check: &dyn LiveCheck,
-    seen: &mut Option<Duration>,
+    violation_seen_at: &mut Option<Duration>,
 ) -> LoadEnd {
-    let place = tokio::select! {
+    // The place in the history of a wrong response. `None` for any other violation.
+    let wrong_response = tokio::select! {
         place = live_check.await_violation() => Some(place),
         () = load.run().await_failed_test() => None,
     };
-    *seen = Some(load.run().recorder.started().elapsed());
+    *violation_seen_at = Some(load.run().recorder.started().elapsed());
 
     let progress = &load.run().progress;
-    progress.print_line(&match &place {
+    progress.print_line(&match &wrong_response {
         Some(place) => format!("violation: no order explains the history {place}"),
         None if load.run().outputs.has_broken_invariant() => {
             "violation: the nodes' logs break an invariant".to_owned()
@@ -303,13 +326,20 @@ async fn await_violation(
     if load.plan.checks.stop_on_invalid {
         return LoadEnd::Stopped;
     }
-    // A playlist is a given list of scripts. It is a test, which any violation fails.
+    // A playlist is the scenarios of a campaign file. They are a test, which any violation fails.
     if load.plan.faults.playlist.is_some() {
-        // After a wrong read, continue to the final reads, which show what kind of violation it is.
-        return place.map_or(LoadEnd::Stopped, |_| LoadEnd::Violation);
+        return match wrong_response {
+            // Continue to the final reads, which show what kind of violation it is.
+            Some(_) => LoadEnd::Violation,
+            None => LoadEnd::Stopped,
+        };
     }
 
-    progress.print_line(if load.plan.time.can_grow && load.plan.is_paced() {
+    // Otherwise the loop of rounds decides. It ends at a violation only if the user has set no
+    // `--time`. And only a *paced* load, whose faults wait for the system, is cut into short
+    // rounds.
+    let has_open_time = load.plan.time.can_grow;
+    progress.print_line(if has_open_time && load.plan.is_paced() {
         "the run ends after this round; after mere stale reads it goes on, to look for lost writes"
     } else {
         "the run goes on; Ctrl-C shows the counterexample now"
@@ -317,7 +347,8 @@ async fn await_violation(
     std::future::pending().await
 }
 
-/// Creates the nemesis of a cluster. The receiver gets the errors from recording its notices.
+/// Creates the nemesis of a cluster. Its `Notice`s, the beginning and the end of each fault, go
+/// into the history. The receiver gets the errors from writing them.
 pub(super) fn create_nemesis(
     cluster: &Arc<LiveCluster>,
 ) -> (Nemesis, mpsc::UnboundedReceiver<anyhow::Error>) {

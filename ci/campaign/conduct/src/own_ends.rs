@@ -1,5 +1,9 @@
-//! Waits until the nodes' traces show the properties that a protocol promises for the end, when
-//! faults and requests have stopped.
+//! Gives a protocol time to reach its *properties of the end*: those that must come true once
+//! faults and requests have stopped, such as "every node decides". This is the last wait of a run.
+//!
+//! Only a protocol that is written as a state machine has such properties. Each of its nodes logs
+//! its steps in a *trace*. Replaying the traces gives the nodes' states, on which the properties
+//! are evaluated.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,8 +21,9 @@ use tribunal_terminal::units::HumanTime;
 const FIRST_PAUSE_TIMEOUTS: u32 = 3;
 
 /// Returns whether every property for the end has held within `limit`. Also false if the protocol
-/// has no such property. The judge checks the traces again in either case, and `true` only
-/// overrules a violation that it finds at the end.
+/// has no such property. This decides no verdict: the traces are checked again after the run. That
+/// check may skip the state in which the properties held, so `true` overrules it if it finds them
+/// unmet at the end.
 pub async fn await_ends(
     cluster: &LiveCluster,
     system: &SystemPlan,
@@ -37,7 +42,7 @@ pub async fn await_ends(
 
     let deadline = Instant::now() + limit;
     let mut pause = FIRST_PAUSE_TIMEOUTS * system.tuning().spans().election;
-    let mut is_told = false;
+    let mut has_printed_notice = false;
     loop {
         sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
         let is_last_look = Instant::now() >= deadline;
@@ -49,23 +54,23 @@ pub async fn await_ends(
         let look = move || (own.check_run)(server, &traces, RunProperties::OfEnd);
         let found = tokio::task::spawn_blocking(look).await;
 
-        // The judge reports a trace that cannot be read.
+        // The check after the run reports a trace that cannot be read.
         let Ok(found) = found.context("a checker panicked")? else {
             return Ok(false);
         };
-        // A protocol may run as many independent instances. The end of one cannot be checked until
-        // every node has started it.
+        // `is_complete` means that the replay reached the end of every trace, or a violation. A
+        // protocol may run one independent instance of itself for each key. The end of an instance
+        // cannot be checked until every node has started it.
         let have_held =
             found.is_complete && found.violation.is_none() && !found.has_unstarted_instance;
         if have_held || is_last_look {
             return Ok(have_held);
         }
 
-        // Print the notice only once.
-        if let Some(unmet) = found
-            .violation
-            .filter(|_| !std::mem::replace(&mut is_told, true))
+        if let Some(unmet) = found.violation
+            && !has_printed_notice
         {
+            has_printed_notice = true;
             let line = format!("waiting up to {} for {}", HumanTime(limit), unmet.property);
             cluster.run.progress.print_line(&line);
         }

@@ -1,7 +1,11 @@
 //! Applies [the recovery rule](tribunal_record::recovery) during a run, and waits until it is met.
 //!
-//! A *debt* is a kind of operation that a node has yet to serve again. A debt that outlasts the
-//! recovery limit is a *lapse*.
+//! The rule says that while no fault is in place, each kind of operation must work within the
+//! recovery limit, at each node that served it before. A *debt* is a kind of operation that a node
+//! has yet to serve again. A debt that outlasts the limit is a *lapse*.
+//!
+//! The rule itself only keeps the accounts. This file evaluates it at intervals, slows the clients
+//! down for a system that struggles, and sends probes to the nodes that no client is asking.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,8 +48,8 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
         let asleep = Instant::now();
         sleep(WATCH_INTERVAL).await;
 
-        // If the harness was suspended, its clients sent no requests. So begin a new stretch, which
-        // gives the system its whole recovery limit again.
+        // If the harness was suspended, its clients sent no requests. So give the system its whole
+        // recovery limit again.
         if asleep.elapsed() > WATCH_INTERVAL + deadlines.usual_recovery() {
             run.recovery().begin_stretch();
         }
@@ -55,12 +59,13 @@ async fn watch(run: Arc<RunState>, deadlines: Deadlines) {
 }
 
 /// Reduces the load for a system that is slow to recover, so that it can work off its queue or get
-/// below its rate limit.
+/// below its rate limit. A `Relief` makes every client pause for `rest` before each operation, and
+/// stops the clients of the `spared` nodes altogether.
 fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
     let usual = deadlines.usual_recovery();
     let mut late = run.recovery().debts(run.now());
-    // Keep the debts for reads or writes in general, and not for one named operation such as `cas`.
-    // Their failures must also be too many to be bad luck.
+    // A full queue or a rate limit would hit reads or writes in general, so ignore the debts for
+    // one named operation such as `cas`. The failures must also be too many to be bad luck.
     late.retain(|it| !it.kind.is_named() && it.age() >= usual && it.is_beyond_chance());
     let Some(age) = late.iter().map(|it| it.age()).max() else {
         return Relief::default();
@@ -69,14 +74,14 @@ fn choose_relief(run: &RunState, deadlines: Deadlines) -> Relief {
     // Hold back the clients of the healthy nodes, because they can starve the late node. Do so only
     // for a while (from 10 s to 20 s by default), because that node may also need their writes to
     // catch up.
-    let mut spared = Vec::new();
+    let mut held_back = Vec::new();
     if (2 * usual..4 * usual).contains(&age) {
-        spared.extend(run.client_plans().iter().map(|it| it.node));
-        spared.retain(|node| late.iter().all(|it| !it.is_of(*node)));
+        held_back.extend(run.client_plans().iter().map(|it| it.node));
+        held_back.retain(|node| late.iter().all(|it| !it.is_of(*node)));
     }
     Relief {
         rest: deadlines.client_rest(),
-        spared,
+        spared: held_back,
     }
 }
 

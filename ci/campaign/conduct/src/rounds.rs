@@ -1,6 +1,6 @@
 //! Runs the loop of rounds that makes up every load. Each round plays a *script*, a list of steps
-//! that inject faults and wait. A `Supply` hands out the scripts, and the loop treats them alike,
-//! whatever their source or name:
+//! that inject faults and wait. A `Supply` hands out the scripts, and a `RoundStage` carries them
+//! out on the nodes' processes. The loop treats all scripts alike, whatever their source or name:
 //!
 //! ```text
 //!   ┌─> play ── heal ── wait for the recovery ── read back ── check ─┐
@@ -11,13 +11,13 @@
 //! If the system does not recover, no later fault may cure it: the load ends, and the phases after
 //! the heal collect the evidence. That is a *breakdown*, and its *symptom* says what did not work.
 //! One symptom is a *lapse* of the recovery rule, which demands that each kind of operation works
-//! again within a limit. The loop reaches the processes only through [`RoundStage`].
+//! again within a limit.
 //!
-//! Not every round needs every step. A round without faults has no test, background work or replicas to wait
-//! for. The last round may leave its reads and its check to the end of the run. No request follows the last
-//! fault on a job queue, because it could wake the queue up.
+//! Not every round needs all of this; `inspect` lists the exceptions.
 //!
-//! The reads ignore `--rate`. The check covers:
+//! To *read back* is to read the keys that the round has written, regardless of `--rate`. The check
+//! is up to the `LiveCheck`, which cannot find everything before the run ends. An *eventual* read,
+//! in a user's model, must be right only some time after the last change.
 //!
 //! | workload | after each round | only in the end |
 //! |---|---|---|
@@ -52,7 +52,8 @@ use crate::{convergence, recovery};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// `Ok` if a round counts, or else the step that it missed.
+/// `Ok` if every step of a script did what it says, so that the round counts as a test of its
+/// scenario. Otherwise the step that did not, such as a wait for a failover that never came.
 pub type RoundResult = Result<(), MissedStep>;
 
 /// One playing of a script.
@@ -60,9 +61,10 @@ pub struct Round {
     pub script: Script,
     /// The position of the script in the campaign file, if it comes from there.
     pub index: Option<usize>,
-    /// With `turn`, the seed for the round's choice of nodes and for its calm, the pause before the
-    /// first step.
+    /// With `turn`, the seed for the round's choice of nodes and for its *calm*, the short time
+    /// without faults before the first step.
     pub label: String,
+    /// A number that varies the choice of nodes among rounds with the same label.
     pub turn: usize,
     pub timing: Timing,
     /// The time at which the round is abandoned, if it has its own deadline.
@@ -76,7 +78,7 @@ pub enum Timing {
     /// After clients have worked for a moment.
     AfterCalm,
     At(Instant),
-    /// After every cluster has had the same leader for a while.
+    /// After every cluster has had the same leader for a while. Only `minority-down` uses this.
     AfterElections,
     /// At once, with each fault at its written time in the load.
     AsWritten,
@@ -98,10 +100,10 @@ pub trait Supply<S> {
 
 /// The parts of a round that need the nodes' processes.
 pub trait RoundStage {
-    /// Takes the steps of a round. The player heals their faults, unless the load ends first.
+    /// Takes the steps of a round, and heals their faults, unless the load ends first.
     async fn play(&mut self, round: &Round) -> anyhow::Result<RoundResult>;
 
-    /// Heals the faults that the player has left in place.
+    /// Heals the faults that `play` has left in place.
     async fn heal(&mut self, round: &Round);
 
     /// Returns whether the verdict is decided, as after the crash of a node.
@@ -109,7 +111,7 @@ pub trait RoundStage {
 
     async fn await_ready_nodes(&self) -> Option<Symptom>;
 
-    /// Waits until the user's test passes, if only that shows a recovery.
+    /// Waits until the user's test command passes, if it may fail under faults.
     async fn await_test(&self) -> Option<Symptom>;
 
     /// Waits for the work that no request shows: followers applying entries, and the workers of a
@@ -133,7 +135,7 @@ pub struct RoundLoop<'a> {
     reader: KeyReader<'a>,
     /// A description of the last round with faults.
     cause: Option<String>,
-    /// The time of the history at which the current step began.
+    /// The time of the history at which the current step of `inspect` began.
     step_began: Duration,
     /// Keeps the clients paused during a check. It stays set after a failed round, because their
     /// writes would cover the evidence.
@@ -176,14 +178,16 @@ impl<'a> RoundLoop<'a> {
         live_check: &'a dyn LiveCheck,
         course: &'a mut Course,
     ) -> RoundLoop<'a> {
+        // Without `--time`, the load has no length to keep. The scripts of a campaign file are a
+        // test, which any violation fails.
+        let (has_open_time, has_file_scripts) =
+            (plan.time.can_grow, plan.faults.playlist.is_some());
         RoundLoop {
-            // `can_grow` means that the user set no `--time`. A playlist is a given list of
-            // scripts, which any violation fails.
             plan,
             run,
             live_check,
             course,
-            ends_at_violation: plan.time.can_grow || plan.faults.playlist.is_some(),
+            ends_at_violation: has_open_time || has_file_scripts,
             reader: KeyReader::new(plan, run),
             cause: None,
             step_began: Duration::ZERO,
@@ -253,7 +257,13 @@ impl<'a> RoundLoop<'a> {
         }
     }
 
-    /// Takes the steps after the heal: waits for the recovery, reads back, and checks.
+    /// Takes the steps after the heal: waits for the recovery, reads back, and checks. `is_last` is
+    /// true if no later round has a fault. Some rounds do less:
+    ///
+    /// - A round that no request may follow does nothing.
+    /// - A round without faults does not wait for the user's test or for background work, and does
+    ///   not compare replicas.
+    /// - A round that closes the load leaves its reads and its check to the end of the run.
     async fn inspect(
         &mut self,
         stage: &impl RoundStage,
@@ -263,41 +273,45 @@ impl<'a> RoundLoop<'a> {
         // Send nothing after a script with `quiet = true`, or after the last fault on a job queue.
         // A request could wake up a queue that has lost its last jobs.
         let has_faults = round.script.has_faults();
-        if round.script.is_quiet || has_faults && is_last && self.run.entry.has_jobs() {
+        let is_last_fault_on_queue = has_faults && is_last && self.run.entry.has_jobs();
+        if round.script.is_quiet || is_last_fault_on_queue {
             return Ok(());
         }
 
         self.await_recovery(stage).await?;
         if has_faults && !is_last {
-            self.require(stage.await_test().await)?;
+            self.end_step_with(stage.await_test().await)?;
         }
         if has_faults {
-            self.require(stage.await_background_work().await?)?;
+            self.end_step_with(stage.await_background_work().await?)?;
         }
 
-        // With these timings, the last round closes the load. The final reads and the judge come
-        // next, and cover everything.
+        // The load closes with the round that fills its remaining time, or with `minority-down`.
+        // The final reads and the check of the whole history come next, and cover everything.
         if is_last && matches!(round.timing, Timing::RestOfLoad | Timing::AfterElections) {
             return Ok(());
         }
 
         // Pause the clients without waiting, and keep only the guard that ends the pause. Requests
         // that are still open overlap the reads, which is harmless.
-        self.pause = Some(self.run.gate.close(Duration::ZERO).await.0);
-        // Tell the meter at both ends of the pause, so that the pause does not count as an outage.
+        let (pause, _) = self.run.gate.close(Duration::ZERO).await;
+        self.pause = Some(pause);
+        // The meter measures outages. Tell it at both ends of the pause, so that this is none.
         self.run.meter().note_pause();
         let read = self.read_back().await?;
-        // After the rest of the load, the check of the history is left to the judge.
+        // After the rest of the load, the check of the history is left to the end of the run.
         if round.timing != Timing::RestOfLoad {
             self.check_history().await?;
         }
         if has_faults {
-            self.require(stage.compare_replicas().await)?;
-            self.require(self.await_eventual_reads().await?)?;
+            self.end_step_with(stage.compare_replicas().await)?;
+            self.end_step_with(self.await_eventual_reads().await?)?;
         }
 
-        // After a violation, record the read-back only for registers. Only their counterexample has
-        // the first wrong read of its key, so that all earlier reads are known to be right.
+        // The report blames only the rounds since a wrong key was last read back right. Once there
+        // is a violation, a read-back may itself be wrong. That is harmless only for registers:
+        // their counterexample has the first wrong read of its key, so all earlier reads were
+        // right.
         if self.course.violation_seen.is_none() || self.run.entry.is_register() {
             self.course.read_backs.push(read);
         }
@@ -309,12 +323,12 @@ impl<'a> RoundLoop<'a> {
 
     async fn await_recovery(&mut self, stage: &impl RoundStage) -> Result<(), LoopEnd> {
         self.step_began = self.run.now();
-        self.require(stage.await_ready_nodes().await)?;
+        self.end_step_with(stage.await_ready_nodes().await)?;
 
         self.run.recovery().note_all_healed();
         recovery::await_service(self.run).await;
         // This step has no symptom of its own, but the wait may have ended with a lapse.
-        self.require(None)
+        self.end_step()
     }
 
     async fn read_back(&mut self) -> Result<ReadBack, LoopEnd> {
@@ -323,7 +337,7 @@ impl<'a> RoundLoop<'a> {
         } else {
             self.reader.read_round().await?.ok_or(Symptom::UnreadKeys)
         };
-        self.require(read.as_ref().err().cloned())?;
+        self.end_step_with(read.as_ref().err().cloned())?;
         read.map_err(LoopEnd::Breakdown)
     }
 
@@ -335,14 +349,14 @@ impl<'a> RoundLoop<'a> {
 
         let finding = self.await_finding().await?;
         if finding == RoundFinding::Nothing && !self.run.has_failed_test() {
-            return self.require(None);
+            return self.end_step();
         }
 
         self.course.violation_seen.get_or_insert(self.step_began);
-        if self.ends_at_violation && !self.may_hide_loss(finding).await? {
+        if self.ends_at_violation && !self.should_go_on_after(finding).await? {
             return Err(LoopEnd::Violation);
         }
-        self.require(None)
+        self.end_step()
     }
 
     /// Checks the round, and repeats the reads of keys that may only be behind.
@@ -361,9 +375,10 @@ impl<'a> RoundLoop<'a> {
         }
     }
 
-    /// Returns whether the run has seen only stale reads, and so continues to look for lost writes.
-    /// A file of scripts is a test, which any violation fails.
-    async fn may_hide_loss(&mut self, finding: RoundFinding) -> anyhow::Result<bool> {
+    /// Returns whether the rounds go on in spite of this violation. They do after mere stale reads
+    /// of registers, to look for something worse, such as a lost write. The scripts of a campaign
+    /// file end at any violation.
+    async fn should_go_on_after(&mut self, finding: RoundFinding) -> anyhow::Result<bool> {
         let RoundFinding::WrongRegisters { keys, severity } = finding else {
             return Ok(false);
         };
@@ -380,7 +395,8 @@ impl<'a> RoundLoop<'a> {
         // `Worse` is any violation that stale reads alone cannot explain, such as a lost write.
         Ok(match self.live_check.check_round().await {
             RoundFinding::WrongRegisters { severity, .. } => severity != Severity::Worse,
-            finding => finding != RoundFinding::Violation,
+            RoundFinding::Violation => false,
+            RoundFinding::Nothing | RoundFinding::Behind(_) => true,
         })
     }
 
@@ -400,8 +416,13 @@ impl<'a> RoundLoop<'a> {
         Ok(Some(Symptom::StalledWork))
     }
 
+    /// Ends a step that had no symptom. Fails if the recovery rule has found a lapse meanwhile.
+    fn end_step(&mut self) -> Result<(), LoopEnd> {
+        self.end_step_with(None)
+    }
+
     /// Ends a step. Fails if the step had a symptom, or if the recovery rule has found a lapse.
-    fn require(&mut self, symptom: Option<Symptom>) -> Result<(), LoopEnd> {
+    fn end_step_with(&mut self, symptom: Option<Symptom>) -> Result<(), LoopEnd> {
         if has_lapse(self.run) {
             return Err(LoopEnd::Decided);
         }
@@ -413,8 +434,8 @@ impl<'a> RoundLoop<'a> {
     }
 }
 
-/// Returns whether the recovery rule has found a lapse without a fault. A lapse under a fault
-/// belongs to the step that waits for the survivors.
+/// Returns whether the recovery rule has found a lapse without a fault. The rule also runs
+/// during `minority-down`, but that scenario's own step reports a lapse under its fault.
 fn has_lapse(run: &RunState) -> bool {
     run.recovery().lapse().is_some_and(|it| !it.is_under_fault)
 }

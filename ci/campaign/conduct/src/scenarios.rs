@@ -1,21 +1,27 @@
-//! Provides the two sides of [the loop of rounds](crate::rounds) in a real run. The *supply* hands
-//! out scripts, which are lists of steps. The *stage* is the running cluster as the player sees it:
-//! `tribunal_scripts::player` takes the steps of a script, and asks the stage to inject faults and
-//! to wait.
+//! Plays scenarios on the real cluster. Each round has a *script*, a list of steps such as
+//! `partition leader` and `await failover`. [The loop of rounds](crate::rounds) needs two things:
 //!
-//! Of the supply's sources, `generated` writes the usual scenarios, `listed` plays the scripts of a
-//! file, `timed` plays a schedule, and `make_up` repeats faults that tested too little.
+//! - A *supply*, which chooses the script of each round.
+//! - A *stage*, which carries it out. That is `LiveStage`, in this file. It lets the *player*
+//!   (`tribunal_scripts::player`) interpret the steps, and the player calls back to inject faults
+//!   and to wait.
 //!
-//! | module | holds |
+//! | module of the supply | holds |
 //! |---|---|
-//! | `supply` | the order in which a load gets its scripts from the modules of the next row |
-//! | `generated`, `listed`, `timed`, `make_up` | the usual scenarios; the scripts of a file, of a schedule, and for faults that tested too little |
-//! | `casting` | the facts about the run that a generated script gets |
-//! | `stage` | the load as the player sees it |
-//! | `operator`, `step_process`, `log_watch` | the commands, starts and log lines of a script |
-//! | `failover`, `leader_claims` | the wait until other nodes have taken over |
+//! | `supply` | the order in which the four sources of scripts take their turns |
+//! | `generated` | the source for the usual scenarios |
+//! | `listed` | the source for the scripts of a campaign file |
+//! | `timed` | the source for a schedule, which is a list of faults with their times |
+//! | `make_up` | the source that repeats faults which tested too little |
+//! | `casting` | the facts about the run from which a script is generated |
+//! | `time_budget` | the rounds that fit into the time |
+//!
+//! | module of the stage | holds |
+//! |---|---|
+//! | `stage` | the calls of the player |
+//! | `operator`, `step_process`, `log_watch` | the steps that run a command, start a node, or wait for a log line |
+//! | `failover`, `failover_limits`, `leader_claims` | the wait until other nodes have taken over |
 //! | `ballast`, `catch_up` | the writes that make a system large, and the wait for replicas |
-//! | `time_budget`, `failover_limits` | the attempts that fit into the time, and the limits of their waits |
 //! | `journal`, `tally`, `summary_line` | the scripts and faults as they were played, and the result of each scenario |
 
 mod ballast;
@@ -68,20 +74,24 @@ use crate::overtime::RunningLoad;
 use crate::rounds::{Round, RoundResult, RoundStage, Timing};
 
 /// The time that a node gets to begin work on a request of a test suite.
-const SUITE_CALM: Duration = Duration::from_millis(25);
+const REQUEST_START_TIME: Duration = Duration::from_millis(25);
 
 /// Carries out scripts on the running cluster, and records their results. It outlives the future
 /// that drives it, which Ctrl-C or a violation may drop at any point.
 pub struct LiveStage<'a> {
+    /// The run's plan, cluster and nemesis.
     load: RunningLoad<'a>,
+    /// The record of the scripts and faults so far.
     journal: FaultJournal,
+    /// Carries out the steps that are no faults: commands, and starts of nodes.
     operator: LiveOperator<'a>,
-    /// The time at which the current round is abandoned.
+    /// The time at which the current round is cut short.
     deadline: Option<Instant>,
-    /// True if a round has steps left, and its script has `fresh = true`, so that it runs on new
-    /// nodes with empty disks.
-    is_halfway: bool,
-    /// Set if that round will never take its remaining steps. The guard keeps the clients paused.
+    /// True from the start of a round whose script has `fresh = true`, until all its steps have
+    /// succeeded. Such a script runs on new nodes, and may change them in ways that no heal undoes.
+    has_unfinished_fresh_round: bool,
+    /// Set if the cluster has been given up; see `must_abandon`. The guard keeps the clients
+    /// paused.
     abandonment: Option<PauseGuard>,
     /// The extra clients that race for new keys after a step `contention`.
     contention: Option<Contention>,
@@ -94,15 +104,17 @@ pub struct LiveStage<'a> {
     missed_failovers: Vec<MissedFailover>,
     /// The failure to record if a lagging replica has not gained on the others.
     straggler: Option<Breakdown>,
-    /// The number of the next write of ballast.
+    /// The number of the next write that only serves to make the system large.
     next_ballast: u64,
     /// The result of healing everything. It is set from that heal until the next fault.
     healing: Option<Healing>,
-    /// The time of the schedule at which the current round began. `handles` has its faults by id.
+    /// The time of the schedule at which the current round began.
     round_began: Duration,
-    handles: BTreeMap<u64, HeldFault>,
+    /// The faults of the current round, by id.
+    round_faults: BTreeMap<u64, HeldFault>,
     seen: RoundSightings,
     leaders: Mutex<LeaderClaims>,
+    /// The services and the workload, as far as scenarios need to know them.
     layout: Layout,
     budget: TimeBudget,
     failovers: FailoverLimits,
@@ -128,7 +140,7 @@ impl<'a> LiveStage<'a> {
             tally: ScenarioTally::default(),
             operator: LiveOperator::new(load),
             deadline: None,
-            is_halfway: false,
+            has_unfinished_fresh_round: false,
             abandonment: None,
             contention: None,
             summary: None,
@@ -138,7 +150,7 @@ impl<'a> LiveStage<'a> {
             next_ballast: 0,
             healing: None,
             round_began: Duration::ZERO,
-            handles: BTreeMap::new(),
+            round_faults: BTreeMap::new(),
             seen: RoundSightings::default(),
             leaders: Mutex::default(),
             failovers: FailoverLimits::default(),
@@ -178,14 +190,20 @@ impl<'a> LiveStage<'a> {
         (self.journal, self.tally)
     }
 
-    /// Returns whether the system is left in a state that no script intended. A script may have
-    /// stopped before a node joined its cluster, or between turning a password on and off. A heal
-    /// might then start two clusters, or a check might blame a cluster that still demands the
-    /// password.
+    /// Returns whether a script has stopped halfway, and left the system in a state that its author
+    /// did not intend. The run then gives the cluster up, without a heal or final reads. There are
+    /// two cases:
+    ///
+    /// - A node still waits for the `start` step that joins it to the cluster. A heal would start
+    ///   it in some other way, and it might found a second cluster.
+    /// - Only some of the script's commands have run. If it has turned a password on and not yet
+    ///   off again, the final reads would fail, and the system would be blamed.
     fn must_abandon(&self) -> bool {
         let mut late = self.load.plan.late_nodes().into_iter();
-        late.any(|node| self.load.live.is_unstarted(node))
-            || self.is_halfway && self.operator.has_intervened()
+        let has_unstarted_node = late.any(|node| self.load.live.is_unstarted(node));
+        let has_run_some_commands =
+            self.has_unfinished_fresh_round && self.operator.has_intervened();
+        has_unstarted_node || has_run_some_commands
     }
 
     /// Returns the deadline for a round from a file. Such a round may outlast the time of its run,
@@ -200,16 +218,20 @@ impl<'a> LiveStage<'a> {
     /// Waits until the round may begin. Returns false if the round will meet no request.
     async fn await_start(&mut self, round: &Round) -> bool {
         match round.timing {
+            // With the last two, each fault waits for its own time in the schedule.
             Timing::Now | Timing::AsWritten | Timing::RestOfLoad => {}
             Timing::AfterCalm => {
-                return self
-                    .await_traffic(self.draw_calm(&round.label, round.turn))
-                    .await;
+                // Let the clients work for a moment without faults.
+                let calm = self.draw_calm(&round.label, round.turn);
+                return self.await_traffic(calm).await;
             }
             Timing::AfterElections => self.await_leaders().await,
             Timing::At(due) => {
+                // Without a workload, only the user's tests send requests, and only now and then.
+                // So a fault that the run has generated (`is_drawn`) first waits for such a
+                // request.
                 if self.load.plan.faults.is_drawn() && !self.layout.has_workload {
-                    self.await_traffic(SUITE_CALM).await;
+                    self.await_traffic(REQUEST_START_TIME).await;
                 }
                 sleep_until(due).await;
             }
@@ -218,7 +240,7 @@ impl<'a> LiveStage<'a> {
     }
 
     fn begin_round(&mut self, round: &Round) -> anyhow::Result<()> {
-        self.handles.clear();
+        self.round_faults.clear();
         self.seen = RoundSightings::default();
         self.leaders.lock().begin_round();
         // Faults at their written times count from the start of the load, and not of their round.
@@ -226,18 +248,20 @@ impl<'a> LiveStage<'a> {
             self.round_began = self.journal.now();
         }
 
+        // `index` is the script's position in the campaign file, if it comes from there. A soak
+        // also writes such files, for its *steered* runs.
         let (script, mut index) = (&round.script, round.index);
-        // In a steered run, a soak has written the script, and no user.
-        let is_from_file = index.is_some() && !self.load.plan.series.is_steered();
-        self.deadline = if is_from_file {
+        let is_users_script = index.is_some() && !self.load.plan.series.is_steered();
+        self.deadline = if is_users_script {
             self.find_deadline()
         } else {
             round.deadline
         };
-        self.is_halfway = script.is_fresh;
-        self.load
-            .nemesis
-            .set_exact_targets(is_from_file && !script.has_drawn_nodes);
+        self.has_unfinished_fresh_round = script.is_fresh;
+        // Elections end differently in a replay, so the nemesis may swap a node that a seed chose
+        // for the node that has its role. A node that a person chose is never swapped.
+        let has_handpicked_nodes = is_users_script && !script.has_drawn_nodes;
+        self.load.nemesis.set_exact_targets(has_handpicked_nodes);
 
         // A generated script gets its index when it is added to the campaign file.
         if index.is_none() && script.has_faults() {
@@ -262,7 +286,7 @@ impl<'a> LiveStage<'a> {
             && self.journal.is_in_round()
         {
             let faults = self
-                .handles
+                .round_faults
                 .keys()
                 .filter_map(|id| self.load.nemesis.report(*id));
             summary.add_round(faults, commands.len(), is_missed);
@@ -286,7 +310,7 @@ impl<'a> LiveStage<'a> {
             return playing.await;
         }
 
-        // This round lasts until the load ends, whatever its steps return. The judge reports the
+        // This round lasts until the load ends, whatever its steps return. The verdict reports the
         // faults that had no effect.
         tokio::select! {
             biased;
@@ -306,6 +330,8 @@ impl RoundStage for LiveStage<'_> {
         {
             self.print_summary();
         }
+        // After a heal of everything, the nemesis must be allowed to inject faults again. That
+        // fails unless the cluster is *whole*: every node is up, and all damage is repaired.
         if self.healing.take().is_some() && !self.load.nemesis.resume().await {
             return Ok(miss_first_step("the cluster was not whole"));
         }
@@ -355,20 +381,23 @@ impl RoundStage for LiveStage<'_> {
     }
 
     async fn await_ready_nodes(&self) -> Option<Symptom> {
-        // Skip the probe if nothing needs one. The heal of each fault has probed its nodes, and
-        // that is enough for a plain cluster whose only clients are the user's tests. A needless
-        // probe could pass for a request of those tests.
+        // Avoid a needless probe, because it could pass for a request of the user's tests. The heal
+        // of each fault has probed its nodes. That is enough if those tests are the only clients,
+        // and the system has a single service.
         let mut faults = self
-            .handles
+            .round_faults
             .keys()
             .filter_map(|id| self.load.nemesis.report(*id));
-        let is_verified =
+        let have_heals_probed =
             !self.layout.has_workload && !self.layout.is_composed() && faults.all(|it| it.healed);
-        if (self.handles.is_empty() || self.healing.is_some() || is_verified)
-            && !self.seen.has_intervention
-        {
+        let had_no_faults = self.round_faults.is_empty();
+        let has_healed_everything = self.healing.is_some();
+        let are_known_ready = had_no_faults || has_healed_everything || have_heals_probed;
+        // A command or a `start` step may have stopped a node without any fault.
+        if are_known_ready && !self.seen.has_intervention {
             return None;
         }
+
         let deadline = Instant::now() + self.load.run().recovery().limit();
         let ready = readiness::await_nodes(self.load.live, deadline).await;
         ready.err().map(|_| Symptom::NoService)
@@ -400,6 +429,8 @@ impl RoundStage for LiveStage<'_> {
     }
 }
 
+/// Returns the result of a round that does not count as a test, for a reason that belongs to none
+/// of its steps. `Miss::Goal` is the kind of miss that carries a free text.
 fn miss_first_step(why: &str) -> RoundResult {
     Err(MissedStep {
         position: 0,

@@ -1,7 +1,7 @@
 //! Repeats reads that may lag until they are right. The user's model can declare two such kinds: a
 //! *stale* read may return an old value, and an *eventual* read must be right only some time after
-//! the last change. Under a weaker consistency model, the final reads are repeated too, until they
-//! have the acknowledged writes.
+//! the last change. Under a model weaker than linearizability, the usual reads at the end of a run
+//! are repeated too, until they have the acknowledged writes.
 //!
 //! In this example, the eventual read `unpaid` counts the orders that a worker has yet to pay:
 //!
@@ -10,10 +10,13 @@
 //! unpaid → 2    unpaid → 1    …    `limits.settle`    unpaid → 1, final      a violation
 //! ```
 //!
-//! Only an eventual read that is sent after the limit is final, and only final reads are checked.
-//! So the history decides by itself, wherever the run ends. The *backlog* is the keys whose reads
-//! are not right yet. The limit begins again whenever a key becomes right or gives a new response:
-//! a backlog that still shrinks is not a loss.
+//! The checker demands a right response only of an eventual read that the history *marks as final*.
+//! That mark is set once the limit has passed. So a run that ends during the wait blames no system
+//! that still had time.
+//!
+//! The *backlog* is the keys whose reads are not right yet, and a *look* is one repetition of those
+//! reads. The limit begins again whenever a key becomes right or gives a new response: a backlog
+//! that still shrinks is not a loss.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,8 +34,8 @@ use super::final_reads::{read_at_answering_nodes, read_between_rounds};
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 
-/// The multiple of the limit that a backlog gets while it still shrinks. The verdict is then
-/// unknown.
+/// The multiple of the limit that a backlog gets while it still shrinks. If keys are left after
+/// that time, the system may only be slow, so the verdict is unknown.
 pub(crate) const BACKLOG_FACTOR: u32 = 4;
 
 /// The time before which a shrinking backlog is not yet progress. A worker that is stuck may still
@@ -57,8 +60,8 @@ pub fn poll_interval(waited: Duration) -> Duration {
 }
 
 impl Settling<'_> {
-    /// Repeats the reads until they are right or the time is up. Skips the nodes that have `missed`
-    /// reads, and adds further ones to that list.
+    /// Repeats the reads at the end of a run, until they are right or the time is up. Skips the
+    /// nodes that have `missed` reads, and adds further ones to that list.
     pub async fn await_right(
         &self,
         missed: &mut Vec<MissedReads>,
@@ -74,6 +77,7 @@ impl Settling<'_> {
 
         let began = Instant::now();
         let mut deadline = began + self.limit;
+        // `None` checks all keys. Later looks check only those of the backlog.
         let mut backlog = self.live_check.find_backlog(None).await?;
         while !backlog.keys.is_empty() {
             let mut next_look = Instant::now() + poll_interval(began.elapsed());
@@ -83,11 +87,10 @@ impl Settling<'_> {
             sleep_until(next_look).await;
             reads.retain(|read| backlog.keys.contains(&read.key));
 
-            // The final reads begin only after the deadline, so that a slow check cannot use up the
-            // nodes' time. `extra` postpones them if an overloaded host has taken time from the
-            // wait.
+            // The last look begins only after the deadline, so that a slow check cannot use up the
+            // nodes' time. `extra` postpones it if an overloaded host has taken time from the wait.
             if Instant::now() >= deadline && !extra.extends(deadline - self.limit..deadline) {
-                // From here on, eventual reads are recorded as final.
+                // From here on, eventual reads are marked as final.
                 run.set_settle_time_up(true);
                 read_at_answering_nodes(run, &reads, silence, missed).await?;
                 return Ok(Settlement::Stalled);
@@ -97,9 +100,11 @@ impl Settling<'_> {
             read_at_answering_nodes(run, &reads, silence, missed).await?;
             let took = asked.elapsed();
             let has_shrunk = self.update(&mut backlog).await?;
-            // Tell `extra` whether the system stood still: no progress, although every node that
-            // serves has responded.
-            extra.note_look(took, !has_shrunk && missed.iter().all(|it| it.refused));
+            // An overloaded host explains slow nodes, but not a system that responds and stands
+            // still. So `extra` needs to know which it is. A node that refuses its reads, as a
+            // standby does, has responded. A silent node may only lack time.
+            let has_no_silent_node = missed.iter().all(|it| it.refused);
+            extra.note_look(took, !has_shrunk && has_no_silent_node);
 
             if has_shrunk && !backlog.keys.is_empty() {
                 if began.elapsed() >= BACKLOG_FACTOR * self.limit {
@@ -140,7 +145,8 @@ impl Settling<'_> {
             let has_shrunk = self.update(&mut backlog).await?;
             // The progress happened between the two looks, so the earlier one must be past
             // `PROGRESS_AFTER`.
-            if backlog.keys.is_empty() || has_shrunk && last_look >= PROGRESS_AFTER {
+            let has_late_progress = has_shrunk && last_look >= PROGRESS_AFTER;
+            if backlog.keys.is_empty() || has_late_progress {
                 break true;
             }
             if look >= self.limit && !has_shrunk {
@@ -216,7 +222,8 @@ mod tests {
         settle_on_host(0, jobs, keys, lost).await.0
     }
 
-    /// Settles the jobs on a busy host. Also returns whether the wait was made up for.
+    /// Settles the jobs on a host that withholds `withheld_ms` of each second. Also returns whether
+    /// the extra time was enough to rule the host out as the cause.
     async fn settle_on_host(
         withheld_ms: u64,
         jobs: i64,

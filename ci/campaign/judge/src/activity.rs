@@ -1,4 +1,6 @@
-//! Checks that enough happened for a run to mean something. Its verdict is never invalid.
+//! Checks that enough happened for a run to mean something. This is the line `activity` of the
+//! report. Its verdict is never invalid, and is unknown if faults or operations took no effect, or
+//! if the run did not come to a proper end.
 //!
 //! Each requested kind of fault must take effect at least once, with these exceptions:
 //!
@@ -60,12 +62,11 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
     );
     missing.extend(why_operations_had_no_effect(&plan.load, meter));
 
-    // Narrow down the kinds of fault that must have taken effect. `--faults all` needs only one
-    // kind, and a series needs every kind only once in all its runs.
+    // Narrow down the kinds of fault that must have taken effect.
     let mut needed = plan
         .faults
         .needed_kinds(&plan.system.info, &record.schedule);
-    needed.retain(|kind| !has_missed_all_moments(*kind, faults));
+    needed.retain(|kind| !has_missed_all_triggers(*kind, faults));
     if plan.system.info.is_users_protocol() {
         for kind in needed.extract_if(.., |kind| has_met_only_quiet_links(*kind, faults)) {
             about += &format!("; the nodes sent nothing over the links of any {kind}");
@@ -80,11 +81,15 @@ pub fn check(plan: &Plan, record: &RunRecord) -> Check {
         // failed one.
         needed.clear();
     }
-    let has_all = plan.faults.has_all_kinds;
-    // Under `tribunal up`, the user has asked for each fault, so each must take effect.
+    // `--faults all` needs an effect from only one kind, and a series needs each kind in only one
+    // of its runs. The kinds without effect are then only mentioned.
+    let asked_for_all = plan.faults.has_all_kinds;
+    let may_lack_kinds =
+        (asked_for_all && effective > 0) || plan.series.can_leave_faults_to_others(asked_for_all);
     if plan.faults.is_on_demand {
+        // Under `tribunal up`, the user has asked for each fault, so each must take effect.
         missing.extend(user_orders::faults_without_effect(course));
-    } else if (has_all && effective > 0) || plan.series.can_leave_faults_to_others(has_all) {
+    } else if may_lack_kinds {
         needed.retain(|kind| why_no_effect(*kind, faults).is_some());
         if !needed.is_empty() {
             about += &format!("; without effect: {}", List(needed));
@@ -122,7 +127,17 @@ fn why_operations_had_no_effect(load: &LoadPlan, meter: &LoadMeter) -> Vec<Failu
     reasons
 }
 
-/// Returns the reasons why the run did not come to a proper end, or tested too little.
+/// Returns the reasons why the run did not come to a proper end, or tested too little. The course
+/// records these ways in which a run can end badly:
+///
+/// | field | meaning |
+/// |---|---|
+/// | `interrupted` | Ctrl-C, or the deadline of `--for` |
+/// | `is_abandoned` | a round stopped halfway, and its nodes were left as they were |
+/// | `stopped` | a violation, or a mistake in the user's model, ended the run before its final reads |
+/// | `has_failed_round` | a violation ended the rounds, and the final reads followed |
+/// | `breakdown` | the system did not work again after a round |
+/// | `stuck` | the cluster did not serve after the last heal |
 fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let course = &record.course;
     if course.interrupted {
@@ -131,8 +146,8 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         return vec![FailureKind::Interrupted.because(why)];
     }
 
-    // An abandoned round stopped halfway, and its nodes were left as they were.
-    if course.is_abandoned && (course.stopped || course.has_failed_round) {
+    let has_ended_at_violation = course.stopped || course.has_failed_round;
+    if course.is_abandoned && has_ended_at_violation {
         // A violation has ended the run. Another check reports it, and it explains everything that
         // is missing.
         return Vec::new();
@@ -151,8 +166,8 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
         // describes that, and it explains everything that is missing.
         return reasons;
     }
-    // A breakdown is any way in which the system did not work after a round. Without one, report a
-    // crash or a promised failover that the run never reached.
+    // Report any other breakdown. Without one, report a crash or a promised failover that the run
+    // never reached.
     if let Some(breakdown) = &course.breakdown {
         let mut why = breakdown.describe();
         if let Some(fault) = fault_before(&course.faults, breakdown.time.start) {
@@ -170,7 +185,9 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     } else if let Some(why) = &course.missed_essentials {
         reasons.push(FailureKind::UnreachedStep.because(why));
     }
-    // `Shrinking` means that the system was still working off a backlog when the time was up.
+    // `Shrinking` means that the system was still working off a backlog when the time was up. That
+    // consists of the jobs of a job queue, or of *eventual* reads: those of a user's model that
+    // must be right only once background work is done.
     if let Settlement::Shrinking { keys, time } = course.settlement
         && plan.load.workload.has_jobs()
     {
@@ -183,7 +200,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
              longer `limits.settle`, unless some work is repeated forever"
         )));
     }
-    reasons.extend(why_unsettled(course, plan.system.client_nodes()));
+    reasons.extend(why_no_final_reads(course, plan.system.client_nodes()));
     // `unanswered` is set once the final reads have taken place, even if its list is empty.
     if let (Some(_), Some(why)) = (&course.unanswered, &record.clients.unread_writes) {
         reasons.push(FailureKind::UnreadWrites.because(why));
@@ -191,7 +208,7 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     // Give no advice about testing too little if a node never came back. That is the cause, and
     // other flags would not help.
     let is_down_for_good = !course.healing.unhealed.is_empty() && course.stuck.is_some();
-    if !course.stopped && !course.has_failed_round && !is_down_for_good {
+    if !has_ended_at_violation && !is_down_for_good {
         reasons.extend(thin::find_reasons(plan, record));
     }
     reasons
@@ -199,33 +216,33 @@ fn why_incomplete(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
 
 /// Returns whether every fault of this kind missed its trigger point. Trigger points are rare, so
 /// that says nothing about the run. A note reports it.
-fn has_missed_all_moments(kind: FaultKind, faults: &[FaultReport]) -> bool {
-    let mut mine = faults.iter().filter(|fault| fault.fault == kind).peekable();
-    mine.peek().is_some() && mine.all(FaultReport::has_missed_moment)
+fn has_missed_all_triggers(kind: FaultKind, faults: &[FaultReport]) -> bool {
+    let mut of_kind = faults.iter().filter(|fault| fault.fault == kind).peekable();
+    of_kind.peek().is_some() && of_kind.all(FaultReport::has_missed_moment)
 }
 
 /// Returns whether faults of this kind have cut links, and none had an effect because the nodes
 /// sent nothing.
 fn has_met_only_quiet_links(kind: FaultKind, faults: &[FaultReport]) -> bool {
-    let mut mine = faults.iter().filter(|fault| fault.fault == kind);
-    !mine.clone().any(|fault| fault.effective) && mine.any(FaultReport::has_met_quiet_links)
+    let mut of_kind = faults.iter().filter(|fault| fault.fault == kind);
+    !of_kind.clone().any(|fault| fault.effective) && of_kind.any(FaultReport::has_met_quiet_links)
 }
 
 /// Reports a kind of fault that never took effect. One effective fault is enough: the cluster may
 /// often have no leader for the others to hit.
 fn why_no_effect(kind: FaultKind, faults: &[FaultReport]) -> Option<Failure> {
-    let mut mine = faults.iter().filter(|fault| fault.fault == kind);
-    if mine.clone().any(|fault| fault.effective) {
+    let mut of_kind = faults.iter().filter(|fault| fault.fault == kind);
+    if of_kind.clone().any(|fault| fault.effective) {
         return None;
     }
-    let why = mine.find_map(|fault| fault.reason.clone());
+    let why = of_kind.find_map(|fault| fault.reason.clone());
     let why = why.map_or_else(String::new, |why| format!(" ({why})"));
     Some(FailureKind::FaultWithoutEffect(kind).because(format!("no {kind} took effect{why}")))
 }
 
 /// Returns a failure if the cluster did not serve after the heal, or did not finish its final
 /// reads.
-fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
+fn why_no_final_reads(course: &Course, nodes: u8) -> Option<Failure> {
     if course.recovered.is_none() && !course.stopped {
         let mut why = "the cluster did not serve again in time after the heal".to_owned();
         // After an incomplete heal, add the reason here. After a complete one, the check of
@@ -241,13 +258,13 @@ fn why_unsettled(course: &Course, nodes: u8) -> Option<Failure> {
     }
 
     let unanswered = course.unanswered.as_ref()?;
-    let others_did = does_any_serve(unanswered, nodes.into());
+    let has_any_served = does_any_serve(unanswered, nodes.into());
     // A slow failure at a node that has served before may be a timeout, and is no real refusal.
     let refuses = |node: &MissedReads| node.refused && !(node.slow && node.served);
     // Excuse a node that refuses, as a standby does, if another node has served the reads.
     let silent = unanswered
         .iter()
-        .filter(|node| !(refuses(node) && others_did));
+        .filter(|node| !(refuses(node) && has_any_served));
     let silent = silent.map(|node| {
         let name = node_name(node.node);
         let (reads, first) = (node.reads, &node.first);

@@ -1,4 +1,11 @@
-//! Checks the nodes' logs against the manifest's patterns, and the assertions of Antithesis's SDKs.
+//! Gives the verdict on two kinds of assertion, which the run has collected in `record.findings`:
+//! the manifest's patterns for the nodes' logs, and the assertions that programs make through an
+//! SDK of Antithesis, a testing service.
+//!
+//! An assertion such as `always` or `log-never` has *held* or *failed*, and a failure is a
+//! violation. One such as `sometimes` or `log-sometimes` was *met* or *not met*. It need not be met
+//! in every run, so that only gives a note. Output that could not be read makes the verdict
+//! unknown.
 
 use std::time::Duration;
 
@@ -27,27 +34,28 @@ pub fn check(record: &RunRecord) -> Vec<Check> {
     let reports = record.findings.reports();
     let mut checks = Vec::new();
     for (checker, is_about_logs) in [(LOG, true), (ASSERTIONS, false)] {
-        let is_own = |kind: AssertionKind| kind.is_about_logs() == is_about_logs;
-        let own: Vec<&AssertionReport> = reports.iter().filter(|it| is_own(it.kind)).collect();
+        let is_for_checker = |kind: AssertionKind| kind.is_about_logs() == is_about_logs;
+        let assertions: Vec<&AssertionReport> = reports
+            .iter()
+            .filter(|it| is_for_checker(it.kind))
+            .collect();
         let unread = if is_about_logs {
-            why_logs_are_incomplete(record, &own)
+            why_logs_are_incomplete(record, &assertions)
         } else {
             why_sdks_are_incomplete(record)
         };
-        if own.is_empty() && unread.is_none() {
+        if assertions.is_empty() && unread.is_none() {
             continue;
         }
 
-        let about = count_results(
-            &own,
-            if is_about_logs {
-                "pattern"
-            } else {
-                "assertion"
-            },
-        );
+        let noun = if is_about_logs {
+            "pattern"
+        } else {
+            "assertion"
+        };
+        let about = count_results(&assertions, noun);
         let mut failures = record.findings.failures().iter();
-        let failure = failures.find(|it| is_own(it.event.kind));
+        let failure = failures.find(|it| is_for_checker(it.event.kind));
         checks.push(match (failure, unread) {
             (Some(failure), _) => violation(checker, about, failure, record),
             (None, Some(reason)) => Check::unknown(checker, about, reason),
@@ -116,8 +124,11 @@ fn restarts_max(record: &RunRecord, node: Node) -> u64 {
     let name = node_name(node);
     let may_restart = |fault: &&FaultReport| {
         let info = fault.fault.info();
+        let may_end_process = info.ends != ExitEffect::Never;
+        // `Cluster` is a request such as a change of members, and `Anything` is a fault that the
+        // manifest defines. Both may run the user's own commands, which are free to restart a node.
         let has_commands = matches!(info.strikes, FaultScope::Cluster | FaultScope::Anything);
-        fault.targets.contains(&name) && (info.ends != ExitEffect::Never || has_commands)
+        fault.targets.contains(&name) && (may_end_process || has_commands)
     };
     // A fault may kill its node repeatedly. Allow a restart for each kill, and one for the heal.
     let restarts_of = |fault: &FaultReport| match fault.evidence.facts.get("kills") {
@@ -263,7 +274,8 @@ pub fn notes(info: &SystemInfo, record: &RunRecord) -> Vec<String> {
     notes
 }
 
-/// Returns a note on how the quiet periods affected the faults.
+/// Returns a note on how the *quiet periods* affected the faults. A test command can ask for one,
+/// which heals all faults and skips new ones for some seconds.
 fn quiet_period_note(record: &RunRecord) -> Option<String> {
     if record.findings.quiet_periods == 0 {
         return None;

@@ -1,6 +1,23 @@
-//! Interprets the *control*, which repeats a failed run's load or the user's test suite on a fresh
-//! system without faults. A missed recovery is a violation only if the run's own clients cannot
-//! cause it by themselves.
+//! Interprets the *control* of a run whose system did not recover. Either the system stopped
+//! serving the load (an *outage*), or the user's test *suite* never passed again. That is a
+//! violation, unless the clients cause it by themselves, as a load does that hits a rate limit. So
+//! the control repeats the load or the suite on a fresh system without faults.
+//!
+//! The control may *excuse* the violation, which turns the verdict from invalid into unknown:
+//!
+//! | outcome | meaning | load | suite |
+//! |---|---|---|---|
+//! | `Healthy` | the fresh system kept working | invalid | invalid |
+//! | `Failed` | it failed too | unknown | unknown |
+//! | `Incomplete` | the control could not be finished | invalid | unknown |
+//! | `Deadlocked` | it hung too, even after its clients had stopped | invalid | |
+//!
+//! An outage has broken a limit that the system must keep, so only evidence against the load
+//! excuses it. A deadlock is no such evidence, because an overloaded server recovers without
+//! clients.
+//!
+//! A run that had no fault needs no fresh system, and only stops its own clients. The outcome is
+//! then `CameBack`, which counts like `Failed`, or `StayedHung`, which counts like `Deadlocked`.
 
 use tribunal_plan::Plan;
 use tribunal_record::RunRecord;
@@ -15,12 +32,12 @@ use super::own_tests::RESET_ADVICE;
 use super::rules::Case;
 
 /// Returns whether a control can change the verdict. The control of a load can only excuse an
-/// outage, which is needless if another rule has done so.
+/// outage, which is needless if it has another excuse, such as an overloaded host.
 pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecord) -> bool {
     if let Experiment::Suite(_) = experiment {
         return true;
     }
-    // `decide` applies the rules, whose excuses may turn the violation into an unknown verdict.
+    // `decide` gives a checker's result its final verdict, with all excuses.
     let outage = liveness::check(plan, record).map(|it| Case::new(plan, record).decide(it));
     outage.is_some_and(|it| it.verdict == Conclusion::Invalid)
 }
@@ -29,18 +46,17 @@ pub fn can_change_verdict(experiment: Experiment, plan: &Plan, record: &RunRecor
 pub fn excuse(check: &Check, course: &Course) -> Option<Failure> {
     let (experiment, outcome) = course.control.as_ref()?;
     let kind = match (experiment, check.checker, outcome) {
-        // A test suite that does not pass again is excused unless its control has cleared it. An
-        // outage has exceeded the limit that the system must keep, so only evidence against the
-        // load excuses it. `CameBack` is such evidence, from a run that had no fault and so was its
-        // own control.
         (Experiment::Suite(_), TESTS, _) => FailureKind::SuiteLeftover,
         (Experiment::Load(_), LIVENESS, ControlOutcome::Failed(_) | ControlOutcome::CameBack) => {
             FailureKind::OwnLoad
         }
         _ => return None,
     };
-    let seen = check.says.as_deref().unwrap_or_default().trim_end();
-    Some(kind.because(format!("{seen} {}", name_both_causes(experiment, outcome)?)))
+    // There is no excuse if the control has ruled out the clients, as with a suite that kept
+    // passing.
+    let both_causes = name_both_causes(experiment, outcome)?;
+    let headline = check.says.as_deref().unwrap_or_default().trim_end();
+    Some(kind.because(format!("{headline} {both_causes}")))
 }
 
 /// Returns the sentences, with a leading space, about a control that has not excused an outage.

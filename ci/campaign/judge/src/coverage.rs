@@ -1,5 +1,9 @@
-//! Finds gaps in a run's coverage: the nodes, services and edges that no fault hit. An *edge* is
-//! the connections from one service to another, and a *stack* is a system of several services.
+//! Finds gaps in a run's coverage: the nodes, services and edges that no fault hit. They become the
+//! lines `untested:` of the report, such as "n3 was never killed", and change no verdict.
+//!
+//! A plain cluster gets a gap for each kind of fault that missed some node. A *stack*, a system of
+//! several services or of containers, gets one for its services and one for its edges. An *edge* is
+//! the connections from one service to another.
 
 use std::collections::BTreeSet;
 
@@ -17,12 +21,15 @@ pub fn find_gaps(
     edges: &[EdgeReport],
     finished_jobs: &[Node],
 ) -> Vec<CoverageGap> {
-    let is_chosen = plan.faults.draw.targets.is_some() || plan.faults.draw.shapes.is_some();
-    if is_chosen || !plan.faults.is_drawn() {
+    let flags = &plan.faults.draw;
+    let has_chosen_targets = flags.targets.is_some() || flags.shapes.is_some();
+    let generates_faults = plan.faults.is_drawn();
+    if has_chosen_targets || !generates_faults {
         return Vec::new();
     }
 
-    if plan.system.info.is_composed() {
+    let is_stack = plan.system.info.is_composed();
+    if is_stack {
         return gaps_in_stack(plan, faults, edges, finished_jobs);
     }
 
@@ -31,7 +38,9 @@ pub fn find_gaps(
             || FaultKind::ON_NODES.contains(kind)
     };
     let kinds = plan.faults.kinds.0.iter().filter(is_on_nodes);
-    // By default, `crash-at` is meant for roles, and not for each node.
+    // `crash-at` ends a node right after a certain message or write. As a default, it is aimed at
+    // the node in a role, such as the leader or the coordinator, and is not meant to reach each
+    // node.
     let kinds = kinds.filter(|kind| **kind != FaultKind::CrashAt || !plan.faults.is_default);
     let gaps = kinds.filter_map(|kind| gap_of(*kind, plan.system.nodes, faults));
     gaps.collect()
@@ -61,14 +70,15 @@ fn gaps_in_stack(
     };
     let hit: BTreeSet<String> = targets.iter().filter_map(place_of).collect();
 
-    // A container that has done its work once and exited, a job, cannot be hit.
-    let is_lasting = |name: &str| {
+    // A service that has done its work and exited cannot be hit. The `lasting_…` methods leave out
+    // those that are declared to run once. `finished_jobs` has the containers that turned out to.
+    let can_be_hit = |name: &str| {
         let nodes = stack.lasting_nodes(name);
         nodes.is_ok_and(|nodes| nodes.iter().any(|node| !finished_jobs.contains(node)))
     };
     let services = stack.lasting_services().map(|it| it.name.clone());
-    let services = services.filter(|name| is_lasting(name));
-    let lasting_edges = edges.iter().filter(|it| is_lasting(&it.from));
+    let services = services.filter(|name| can_be_hit(name));
+    let lasting_edges = edges.iter().filter(|it| can_be_hit(&it.from));
     let edges = lasting_edges.map(|it| ServiceEdge::new(&it.from, &it.to).to_string());
     let kinds = || plan.faults.kinds.0.iter().copied();
     // Report services only if the run has a fault on nodes, and edges only if it has one on
@@ -96,15 +106,15 @@ fn gaps_in_stack(
 }
 
 fn gap_of(kind: FaultKind, nodes: u8, faults: &[FaultReport]) -> Option<CoverageGap> {
-    let mine = faults.iter().filter(|it| it.fault == kind && it.effective);
-    let mine: Vec<&FaultReport> = mine.collect();
-    if mine.is_empty() {
+    let effective = faults.iter().filter(|it| it.fault == kind && it.effective);
+    let effective: Vec<&FaultReport> = effective.collect();
+    if effective.is_empty() {
         // A kind without any effect makes the verdict unknown, and the verdict says why.
         return None;
     }
 
     let all: BTreeSet<String> = (1..=nodes).map(node_name).collect();
-    let hit = BTreeSet::from_iter(mine.iter().flat_map(|it| affected_nodes(it, &all)));
+    let hit = BTreeSet::from_iter(effective.iter().flat_map(|it| affected_nodes(it, &all)));
     let missed: Vec<String> = all.difference(&hit).cloned().collect();
     if missed.is_empty() {
         return None;
@@ -115,6 +125,7 @@ fn gap_of(kind: FaultKind, nodes: u8, faults: &[FaultReport]) -> Option<Coverage
 fn never_hit(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
     let names = joined(&nodes, ", ");
     let was = if nodes.len() == 1 { "was" } else { "were" };
+    // Faults that silence a node have a word for its state, such as "killed" or "cut off".
     let about = match fault.silent_state() {
         Some(state) => format!("{names} {was} never {state}"),
         None => format!("no {fault} hit {names}"),
@@ -130,7 +141,8 @@ fn never_hit(fault: FaultKind, nodes: Vec<String>) -> CoverageGap {
 fn affected_nodes(fault: &FaultReport, all: &BTreeSet<String>) -> Vec<String> {
     let named = &fault.targets;
     match fault.shape {
-        // Every node may still be part of a majority.
+        // A bridge, a ring or single links have no two sides. Every node may still be in a
+        // majority.
         Some(shape) if !shape.has_sides() => Vec::new(),
         // In an even split, neither side has a majority.
         Some(_) if 2 * named.len() == all.len() => all.iter().cloned().collect(),

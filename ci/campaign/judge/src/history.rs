@@ -1,4 +1,6 @@
-//! Checks the recorded history. It is read back from its file, as `tribunal verify` would do.
+//! Checks the recorded history after a run. It is read back from its file, as `tribunal verify`
+//! would do. The checker's `CheckerReport` becomes a `Check`, which is one line of the run's
+//! report. A violation also gets a *diagnosis*, which names the anomaly, such as a stale read.
 
 use std::any::Any;
 use std::borrow::Cow;
@@ -6,10 +8,10 @@ use std::path::Path;
 
 use anyhow::{Context, anyhow};
 use serde_json::json;
-use tribunal_checker::Limits;
 use tribunal_checker::checkers::{Checker, CheckerReport};
+use tribunal_checker::{Engine, Limits};
 use tribunal_histories::{
-    Event, Format, History, HistoryError, Input, Kind, LimitReached, ReadOptions,
+    Event, Format, History, HistoryError, Input, Kind, LimitReached, Nil, ReadOptions,
 };
 use tribunal_plan::Plan;
 use tribunal_plan::folder::RunFolder;
@@ -30,17 +32,27 @@ use super::streamed::Streamed;
 /// The number of characters of a response that fit in a few lines of an error.
 const ANSWER_SHOWN_MAX: usize = 200;
 
+/// A read of nil may mean the initial value, or an unknown one. This lets the history's header say.
+pub(crate) const NIL_AS_IN_HEADER: Option<Nil> = None;
+
+/// Lets the checker choose among all its algorithms for linearizability.
+pub(crate) const ANY_ENGINE: Option<Engine> = None;
+
 /// A history with the proof that it is wrong, from which an HTML report can be drawn.
 pub struct Refutation {
     /// The name of the check in the report.
     pub checker: &'static str,
+    /// The part of the history that the report needs.
     pub excerpt: Excerpt<'static>,
+    /// The checker's report, with the counterexample.
     pub judged: CheckerReport,
     pub diagnosis: Diagnosis,
 }
 
 /// The result of a checker, and the events that a report on it needs.
 pub struct JudgedFile {
+    /// An error here means that the file could be read, but has an operation or a response that the
+    /// checker does not accept.
     pub judged: Result<CheckerReport, HistoryError>,
     excerpt: Excerpt<'static>,
 }
@@ -55,11 +67,10 @@ pub fn judge_file(
         memory: limits.memory,
         ..ReadOptions::default()
     };
-    // Prefer to stream the file. Load it whole only if that gives no result. The two `None`s keep
-    // the history's own meaning of nil and allow every algorithm. The closure ignores the early
-    // notice of a violation.
+    // Prefer to stream the file. Load it whole only if that gives no result. The closure ignores
+    // the early notice of a violation.
     if let Some(streamed) = Streamed::of_run(path, checker, &reading)?
-        && let Some(judged) = streamed.judge(checker, None, None, &limits, &|| ())
+        && let Some(judged) = streamed.judge(checker, NIL_AS_IN_HEADER, ANY_ENGINE, &limits, &|| ())
     {
         return Ok(JudgedFile {
             excerpt: streamed.excerpt(&judged, &limits),
@@ -71,7 +82,7 @@ pub fn judge_file(
     // Events that do not pair up are the recorder's mistake.
     history.pairs()?;
     Ok(JudgedFile {
-        judged: checker.judge(&history, None, None, limits),
+        judged: checker.judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, limits),
         excerpt: Excerpt::whole(Cow::Owned(history)),
     })
 }
@@ -83,7 +94,7 @@ pub struct HistoryChecks {
 }
 
 /// Checks the history of a run. An error is a harness failure, unless a response does not fit the
-/// workload.
+/// workload. `roles` says which node led when, for the diagnosis.
 pub async fn check(
     checker: Checker,
     plan: &Plan,
@@ -92,33 +103,36 @@ pub async fn check(
     needs_durability: bool,
 ) -> anyhow::Result<HistoryChecks> {
     let (path, limits) = (folder.history(), plan.checks.limits());
-    let judging = tokio::task::spawn_blocking(move || judge_file(&path, checker, limits))
+    let read_result = tokio::task::spawn_blocking(move || judge_file(&path, checker, limits))
         .await
         .map_err(|error| match error.try_into_panic() {
             Ok(panic) => checker_panic(&panic_message(&*panic), &kept_history(folder)),
             Err(error) => error.into(),
         })?;
     // A limit was reached while the file was read, so the verdict is unknown.
-    if let Err(HistoryError::Ended { ended, .. }) = judging {
+    if let Err(HistoryError::Ended { ended, .. }) = read_result {
         return Ok(HistoryChecks {
             consistency: unread_check(checker, ended, plan, folder),
             durability: None,
             refutation: None,
         });
     }
-    let JudgedFile { judged, excerpt } = judging.context("read back the history")?;
+    let JudgedFile { judged, excerpt } = read_result.context("read back the history")?;
     // Fail if the user's model made a mistake during the check, because its result is then
     // worthless.
     plan.load.check_own_programs()?;
-    let judged = judged.map_err(|error| misfit_error(&error, &excerpt.history))?;
+    let report = judged.map_err(|error| misfit_error(&error, &excerpt.history))?;
 
     let mut durability = None;
     if needs_durability {
         let mut check = check_durability(&excerpt.history, roles);
+        // The history shows small numbers even if the clients sent large values. Say so if they
+        // did.
         large_values::add_remarks(&mut check.anomalies, &excerpt.history, plan);
         durability = Some(check);
     }
-    let (consistency, refutation) = describe(checker.checker(), judged, excerpt, plan, roles);
+    let check_name = checker.checker();
+    let (consistency, refutation) = describe(check_name, report, excerpt, plan, roles);
     Ok(HistoryChecks {
         consistency,
         durability,
@@ -167,18 +181,18 @@ fn describe(
         return (check, None);
     };
 
-    // If all anomalies are stale reads, find the strongest weaker model that still holds. `None`
-    // keeps the history's own meaning of nil.
+    // If all anomalies are stale reads, find the strongest weaker model that still holds.
     weaker_model::add_strongest(
         &mut diagnosis.anomalies,
         &excerpt,
-        None,
+        NIL_AS_IN_HEADER,
         &plan.checks.limits(),
     );
 
     large_values::add_remarks(&mut diagnosis.anomalies, &excerpt.history, plan);
 
     let (witness, shown) = judged.witness.clone().unwrap_or_default();
+    // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
     let check = Check {
         broken_keys: judged.broken.clone(),
         anomalies: diagnosis.anomalies.clone(),

@@ -1,7 +1,17 @@
 //! Adds *leads* to the first violation of a run: the faults and the log lines that may point to its
 //! cause. An outage that leaves the verdict unknown gets them too.
 //!
-//! A `Trail` has the period and the operations around a violation, by which the faults are ranked.
+//! `add_to` takes these steps:
+//!
+//! 1. Find the violation's `Trail`: the period and the operations around it. A violation in the
+//!    history has one in its diagnosis. For any other, it is made from the run's record.
+//! 2. Narrow the trail to the rounds since the system was last known to be right.
+//! 3. Rank the faults by how well they fit the trail, and search the nodes' logs around it. Both go
+//!    into the `circumstances` of the checker's result.
+//! 4. Add a hint to its headline (`says`), if some service looks suspicious.
+//! 5. Name the round to blame.
+//!
+//! An *eventual* read, in a user's model, must be right only once background work is done.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -50,52 +60,61 @@ pub fn add_to(
     let hint = silence_hint(edges).or_else(|| background_hint(&report.services, &report.edges));
     let checks = report.checks.iter_mut();
     for check in checks.filter(|check| check.verdict == Conclusion::Invalid) {
-        let refuted = refutation.filter(|it| it.checker == check.checker);
-        let trail = match refuted {
+        // The counterexample, if it belongs to this check.
+        let own_refutation = refutation.filter(|it| it.checker == check.checker);
+        let trail = match own_refutation {
             Some(refutation) => refutation.diagnosis.trail.clone(),
             None => trail_in_record(check, record, edges),
         };
-        if let Some(mut trail) = trail {
-            // Use the history's faults if there is a refutation. The headline has ranked those, and
-            // the list must agree with it.
-            let all = match refutation {
-                Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
-                None => TimedFault::all_of_run(&report.faults),
-            };
-            // Narrow the trail to the time since the wrong keys were last read back right.
-            let keys = refuted.and_then(wrong_keys);
-            suspects::fit_to_rounds(&mut trail, keys.as_deref(), &record.course, &all);
+        let Some(mut trail) = trail else {
+            continue;
+        };
 
-            let faults = trail.rank(all);
-            let found = collect(&trail, &faults, report.began_unix_ms, folder);
-            // `changes` is set if an eventual read stayed wrong. Background work is then missing,
-            // so point to the services that do it.
-            if let Some(says) = check.says.as_mut().filter(|_| trail.changes.is_some()) {
-                says.extend(hint);
-            } else if first_without_recovery(check, record).is_some() {
-                check
-                    .says
-                    .get_or_insert_default()
-                    .extend(silence_hint(edges));
-            }
-            report.failed_in =
-                suspects::find_failed_round(&record.course, Some(&found), refuted.is_some());
-            check.circumstances = Some(found);
-            // Only the first violation with a trail gets leads.
-            return;
+        // If any check has a counterexample, its diagnosis has ranked the faults as the history has
+        // them, to name one in its headline. Use the same faults, so that the leads agree with it.
+        let all_faults = match refutation {
+            Some(refutation) => TimedFault::all_of_history(&refutation.excerpt.history),
+            None => TimedFault::all_of_run(&report.faults),
+        };
+        let keys = own_refutation.and_then(wrong_keys);
+        suspects::fit_to_rounds(&mut trail, keys.as_deref(), &record.course, &all_faults);
+
+        let ranked = trail.rank(all_faults);
+        let leads = collect(&trail, &ranked, report.began_unix_ms, folder);
+
+        // An eventual read that stays wrong means that some background work was never done. So
+        // point to the services that do such work.
+        if let Some(headline) = check.says.as_mut().filter(|_| is_of_eventual_read(&trail)) {
+            headline.extend(hint);
+        } else if first_without_recovery(check, record).is_some() {
+            let headline = check.says.get_or_insert_default();
+            headline.extend(silence_hint(edges));
         }
+
+        let is_in_history = own_refutation.is_some();
+        report.failed_in = suspects::find_failed_round(&record.course, Some(&leads), is_in_history);
+        check.circumstances = Some(leads);
+        // Only the first violation with a trail gets leads.
+        return;
     }
+
     // No violation has a trail, so there are no leads and no evidence in the history (`false`).
     if report.verdict == Conclusion::Invalid {
         report.failed_in = suspects::find_failed_round(&record.course, None, false);
     }
 }
 
+/// Returns whether the wrong operation is an eventual read. Only such a trail lists the changes to
+/// its key.
+fn is_of_eventual_read(trail: &Trail) -> bool {
+    trail.changes.is_some()
+}
+
 /// Returns the keys of the operation that completes the violation. `None` for an eventual read,
 /// which must be right only in the end, so that no round has checked it.
 fn wrong_keys(refutation: &Refutation) -> Option<Vec<Value>> {
     let diagnosis = &refutation.diagnosis;
-    if diagnosis.trail.as_ref()?.changes.is_some() {
+    if is_of_eventual_read(diagnosis.trail.as_ref()?) {
         return None;
     }
 
@@ -125,11 +144,11 @@ fn add_to_outage(report: &mut RunReport, record: &RunRecord, folder: &RunFolder)
 
 /// Returns the time of the first outage that may have decided the verdict.
 fn find_outage(course: &Course) -> Option<Range<Duration>> {
-    // In order: the system did not work after a round, was mostly down without a cause, did not
-    // serve without a minority, or did not serve after the last heal.
+    // The system did not work again after a round.
     if let Some(breakdown) = &course.breakdown {
         return Some(breakdown.time.clone());
     }
+    // The system was down for much of the load, and no fault explains that.
     if let Some(uptime) = &course.uptime
         && outages::unexplained_failure(uptime).is_some()
     {
@@ -139,11 +158,13 @@ fn find_outage(course: &Course) -> Option<Range<Duration>> {
             .max_by_key(|it| length(it))
             .cloned();
     }
+    // The remaining nodes did not serve while a minority was down.
     if let Some(survivors) = &course.survivors
         && !survivors.missing.is_empty()
     {
         return Some(survivors.waited());
     }
+    // The system did not serve after the last heal.
     let healed = Duration::from_nanos(course.healing.healed_ns);
     Some(healed..healed + course.stuck.as_ref()?.time)
 }
@@ -156,7 +177,8 @@ fn silence_hint(edges: &NodeEdges) -> Option<String> {
 }
 
 /// Returns a sentence, with a leading space, that names the services that nothing calls. All their
-/// own calls are background work.
+/// own calls are background work. A service with `once` runs only during the start, and is left
+/// out.
 fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<String> {
     let calls = || edges.iter().filter(|edge| edge.from != edge.to);
     let is_in_background = |service: &&ServiceReport| {
@@ -176,9 +198,9 @@ fn background_hint(services: &[ServiceReport], edges: &[EdgeReport]) -> Option<S
     }
 }
 
-/// Returns the execution since which the user's tests have never passed again, if they may fail
-/// under faults and that is the violation. The cause is there, and not in the time that the run has
-/// waited for a recovery.
+/// Some test commands may fail under a fault, and only have to pass again after the heal. If this
+/// check's violation is that they never did, returns the first execution after their last pass. The
+/// cause lies there, and not in the time that the run has since waited for a recovery.
 fn first_without_recovery<'a>(check: &Check, record: &'a RunRecord) -> Option<&'a Execution> {
     let tests = record.tests.as_ref()?;
     if check.checker != TESTS || !tests.plan.shows_recovery_only {
@@ -249,6 +271,8 @@ fn collect(
     folder: &RunFolder,
 ) -> Circumstances {
     let widen = |time: &Span| ms(time.start) - LOG_PRECISION_MS..ms(time.end) + LOG_PRECISION_MS;
+    // The times closest to the violation: those of its operations, and of the likeliest fault.
+    // Their log lines come first.
     let close_times = Vec::from_iter(trail.close_times(faults).iter().map(widen));
     let search = LogSearch {
         began_unix_ms,

@@ -1,4 +1,10 @@
-//! Writes the notes next to the verdict of a run: things that a reader must know to trust it.
+//! Writes the notes next to the verdict of a run: things that a reader must know to trust it. They
+//! are the lines `note:` of the report, and change no verdict. The variants of `RunNote` say how
+//! the terminal shows them:
+//!
+//! - `Thin`: the run tested too little of something. These come first.
+//! - `Telling`: a sentence that is always shown in full.
+//! - `InParts`: a finding, perhaps with advice, which may be shortened to fit.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -39,6 +45,8 @@ const CLIENTS_PER_CORE: f64 = 64.0;
 /// are the rate times the wait. More clients also wait longer, hence the headroom.
 const CLIENTS_HEADROOM: f64 = 2.0;
 
+/// Returns all notes of a run. `live` is the result of checking the history while it was recorded,
+/// and `load` has the counts of operations in the phase with faults.
 pub fn collect(
     plan: &Plan,
     folder: &Path,
@@ -57,13 +65,15 @@ pub fn collect(
         ));
     }
     // Only the faults of a given schedule have times that they must keep.
-    if !plan.faults.is_drawn() && !plan.faults.has_steps() {
+    let (generates_faults, plays_scenarios) = (plan.faults.is_drawn(), plan.faults.has_steps());
+    if !generates_faults && !plays_scenarios {
         notes.extend(record.course.faults.iter().filter_map(late_fault_note));
     }
     notes.extend(unused_operations(plan.load.workload, &record.clients.meter));
     notes.extend(untested_disks(&record.course.faults));
     notes.extend(own_tests::notes(record));
     notes.extend(containers::notes(record));
+    // Under `tribunal up` (`is_on_demand`), the user may never have asked for a clock fault.
     if !plan.faults.is_on_demand {
         for (service, why) in &plan.faults.without_clock {
             notes.push(format!("the fault clock leaves {service} out: {why}"));
@@ -78,22 +88,22 @@ pub fn collect(
     notes.extend(messages::summarize(folder, operations));
     notes.extend(plan.system.info.conventions.notes(plan.system.nodes));
 
-    // The terminal always shows a `Telling` note, and may shorten one that is `InParts`. A `Thin`
-    // note says that the run tested too little.
     let telling = notes.into_iter().map(RunNote::Telling);
-    // The notes on testing too little come first.
     let thin = thin_notes(plan, record, load).into_iter();
     let mut notes: Vec<RunNote> = thin.map(RunNote::Thin).chain(telling).collect();
     notes.extend(live.map(LiveResult::note));
 
-    // Leave out the faults of optional scenarios, which report their own misses. Keep those with
-    // untested disks, which they do not report.
+    // Name the faults without effect. Optional scenarios report their own misses, so skip their
+    // faults. Generated scenarios count as optional. They do not say why a power loss left a disk
+    // untested, so keep those faults.
     let mut faults = record.course.faults.clone();
-    let mut listed = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
-    if plan.faults.has_steps() && listed.all(|it| it.is_optional) {
-        faults.retain(|it| {
-            !plan.faults.is_scripted(it.fault) || it.evidence.facts.contains_key(UNTESTED_DISKS)
-        });
+    let mut from_file = plan.faults.playlist.iter().flat_map(|it| &it.scripts);
+    if plays_scenarios && from_file.all(|it| it.is_optional) {
+        let is_reported_by_scenario = |fault: &FaultReport| {
+            plan.faults.is_scripted(fault.fault)
+                && !fault.evidence.facts.contains_key(UNTESTED_DISKS)
+        };
+        faults.retain(|it| !is_reported_by_scenario(it));
     }
     let without_effect = ineffective_faults(&faults).into_iter();
     notes.extend(without_effect.map(NoteText::finding).map(RunNote::InParts));
@@ -134,8 +144,8 @@ fn shares_note(served: &BTreeMap<Node, u64>) -> Option<String> {
     Some(format!("the back ends served {all} requests: {shares}"))
 }
 
-/// Returns the reasons why effective faults left some disks untested. A power loss without any
-/// effect has a note of its own.
+/// Returns the reasons why a power loss that took effect has not tested all of a disk. A power loss
+/// without any effect has a note of its own.
 fn untested_disks(faults: &[FaultReport]) -> BTreeSet<String> {
     let effective = faults.iter().filter(|fault| fault.effective);
     let partial = effective.filter(|fault| fault.evidence.facts.contains_key(UNTESTED_DISKS));
@@ -168,11 +178,15 @@ fn note_on_changed_start(plan: &Plan, course: &Course) -> Option<String> {
 /// Names the phases after the load that did not take place.
 fn notes_on_the_end(plan: &Plan, course: &Course) -> Vec<String> {
     let mut notes = Vec::new();
-    let has_replicas = plan.system.nodes > 1
-        && !plan.system.info.is_composed()
-        && !plan.load.workload.has_only_tests()
-        && !plan.load.workload.has_instances
+    // Miss the comparison of replicas only where one would expect it: in a plain cluster that
+    // stores the data of a workload. A protocol stores none if it begins afresh for each key
+    // (`has_instances`), or if only its properties are checked.
+    let workload = plan.load.workload;
+    let is_plain_cluster = plan.system.nodes > 1 && !plan.system.info.is_composed();
+    let stores_data = !workload.has_only_tests()
+        && !workload.has_instances
         && plan.checks.judge != Judge::Properties;
+    let has_replicas = is_plain_cluster && stores_data;
     if course.interrupted {
         notes.push(format!(
             "{}: the checks cover only what was recorded, without final reads or a comparison of \
@@ -451,8 +465,9 @@ mod tests {
 
     #[test]
     fn more_clients_are_suggested_only_if_the_machine_has_room() {
-        assert!((100.0..918.0).contains(&useful_clients(2.0, 0.2)));
+        let too_many_for_two_cores = 918.0;
+        assert!((100.0..too_many_for_two_cores).contains(&useful_clients(2.0, 0.2)));
         assert!(useful_clients(2.0, 1.5) < 1.0);
-        assert!(useful_clients(64.0, 1.5) >= 918.0);
+        assert!(useful_clients(64.0, 1.5) >= too_many_for_two_cores);
     }
 }

@@ -1,4 +1,9 @@
-//! Checks a protocol's own properties on the traces of its nodes, and names those that it cannot check.
+//! Checks a protocol's *own properties* on a run, and names those that it cannot check. These are
+//! the properties that the protocol declares for model checking, such as "no two nodes decide
+//! differently".
+//!
+//! Each node logs the steps of its state machine in a *trace*. After the run, the traces are merged
+//! into one order and replayed, which gives the states on which the properties are evaluated.
 
 use anyhow::Context;
 use serde_json::json;
@@ -16,8 +21,9 @@ use tribunal_workload::Judge;
 
 use super::traces;
 
-/// Returns this checker's result, or `None` for a system without properties of its own. If nothing
-/// else checks the run, there is a result even then.
+/// Returns this checker's result, or `None` if it has nothing to say about this run. Some workloads
+/// have no other checker, because their responses promise nothing. They always get a result, which
+/// is unknown if no property was checked.
 pub async fn check(
     plan: &Plan,
     course: &Course,
@@ -35,7 +41,10 @@ pub async fn check(
     if !is_wanted && !is_only_judge {
         return Ok(None);
     }
-    if !is_wanted || !system.trace {
+
+    // The report needs a result, but nothing may be there to check. Then only list the properties.
+    let can_check = is_wanted && system.trace;
+    if !can_check {
         let findings = RunFindings {
             properties,
             ..RunFindings::default()
@@ -62,14 +71,17 @@ pub async fn check(
         Err(error) => return Ok(Some(gave_up(error.to_string()))),
     };
 
-    // After the heal, the run has waited until the traces showed the properties for the end. If
-    // they did, drop a violation at the end. This pass over the traces cannot check every state,
-    // and may have skipped the one in which they held.
+    // A property for the end only has to come true once. After the heal, the run has waited for
+    // that, and `has_met_ends` says that it saw it. To save time, this replay evaluates the
+    // properties in only some states, and may have skipped that one. So drop a violation at the
+    // end, which is one without a step.
     findings
         .violation
         .take_if(|it| it.step.is_none() && course.has_met_ends);
     Ok(Some(match &findings.violation {
         Some(violation) => describe_violation(violation, folder),
+        // The replay stopped before the end of some trace, as when it differs from the state
+        // machine.
         None if !findings.is_complete => {
             gave_up("the traces of the nodes do not fit together".to_owned())
         }
@@ -149,8 +161,8 @@ fn describe_violation(violation: &RunViolation, folder: &RunFolder) -> Check {
     } = violation;
     let place = instance.map_or_else(String::new, |it| format!(" in instance {it}"));
 
-    // A violation at the end rests on the wait for those properties, which is part of the phase
-    // `Digests`.
+    // A violation at the end may only mean that the nodes were slow, so an overloaded host can
+    // excuse it. `Waited` says when the run waited for them: in its last phase, `Digests`.
     let (when, waited) = match step {
         Some((node, line)) => {
             let trace = shell_path(&trace_of(folder.shown(), node.0));

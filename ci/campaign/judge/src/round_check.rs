@@ -1,5 +1,14 @@
-//! Checks the keys of one round. This check only ends a run early: the verdict comes from the whole
-//! history.
+//! Checks the keys of one round, between that round and the next. This check only ends a run early:
+//! the verdict comes from the whole history. Its work depends on the workload's `Checker`:
+//!
+//! | checker | checks | after a round |
+//! |---|---|---|
+//! | `Order` | linearizability | ask the live check, which follows the history event by event |
+//! | `Converging` | CRDTs | nothing |
+//! | `Drained`, `Delivered` | queues | run the checker, but ignore a lost element |
+//! | `OffsetLog` | logs | run the checker; a lost message may only be behind |
+//! | `Weaker` | weaker models of registers | run the checker; a lost write may only be behind |
+//! | any other | | run the checker |
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -13,6 +22,7 @@ use tribunal_report::diagnosis::{self, Context, find_lacking_keys};
 use tribunal_report::failure::FailureKind;
 use tribunal_report::witness::WitnessFields;
 
+use crate::history::{ANY_ENGINE, NIL_AS_IN_HEADER};
 use crate::key_index::KeyIndex;
 
 /// The time limit for the check, which the next round waits for. A harder check is left to the end
@@ -48,9 +58,8 @@ impl RoundChecker {
         }
     }
 
-    /// Checks the round that has just ended. `refuted` are the keys for which the live check, which
-    /// follows the history event by event, has found no order. Errors are left to the check after
-    /// the run.
+    /// Checks the round that has just ended. `refuted` are the keys for which the live check has
+    /// found no order. Errors are left to the check after the run.
     pub fn check(&mut self, refuted: &BTreeSet<Value>) -> RoundFinding {
         match self.checker {
             Checker::Order(_) if refuted.is_empty() => RoundFinding::Nothing,
@@ -89,10 +98,9 @@ impl RoundChecker {
         let keys = self.index.update()?;
         // `false` leaves the faults out of the history. Only a diagnosis needs them.
         let history = self.index.history_of(&keys, false)?;
-        // The two `None`s keep the history's own meaning of nil, and allow every algorithm.
-        let judged = self
-            .checker
-            .judge(&history, None, None, self.limits.clone())?;
+        let judged =
+            self.checker
+                .judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, self.limits.clone())?;
 
         // `Behind` makes the run read these keys again, until they have their writes or a limit
         // passes.
@@ -109,7 +117,7 @@ impl RoundChecker {
             // was skipped.
             Checker::OffsetLog => RoundFinding::Nothing,
             _ => {
-                // These reads are checked, so leaving them out keeps later histories short.
+                // These reads have been checked, so leaving them out keeps later histories short.
                 self.index.forget_reads(&keys);
                 RoundFinding::Nothing
             }
@@ -117,18 +125,18 @@ impl RoundChecker {
     }
 
     /// Diagnoses the refuted registers that this round touched, to tell stale reads from worse
-    /// violations.
+    /// violations. After mere stale reads, the rounds go on, to look for lost writes. With any
+    /// other severity, the run first reads the keys again, and then ends only if it is `Worse`.
     fn classify(&mut self, refuted: &BTreeSet<Value>) -> anyhow::Result<RoundFinding> {
         let keys = &self.index.update()? & refuted;
         // `true` includes the faults, for the diagnosis.
         let history = self.index.history_of(&keys, true)?;
-        let judged = self
-            .checker
-            .judge(&history, None, None, self.limits.clone())?;
+        let judged =
+            self.checker
+                .judge(&history, NIL_AS_IN_HEADER, ANY_ENGINE, self.limits.clone())?;
 
-        // `ends_at_rest` treats the last reads as final, so that nodes which differ there have
-        // diverged. If a diagnosis without that assumption finds only stale reads, one node may
-        // just be behind.
+        // First diagnose as if the last reads were final. Nodes that differ there have then
+        // diverged.
         let context = Context {
             ends_at_rest: true,
             ..Context::NONE
@@ -139,11 +147,13 @@ impl RoundChecker {
 
         let is_divergence =
             diagnosis.headline.kind == FailureKind::Anomaly(Anomaly::DivergedReplicas);
+        // But the run is not over, and one of those nodes may just be behind. That is possible if a
+        // diagnosis without the assumption finds only stale reads.
         let severity = if diagnosis.anomalies.has_only_stale_reads() {
             Severity::StaleReads
         } else if is_divergence
-            && let Some(by_times) = diagnosis::diagnose(&history, &judged, Context::NONE)
-            && by_times.anomalies.has_only_stale_reads()
+            && let Some(without_assumption) = diagnosis::diagnose(&history, &judged, Context::NONE)
+            && without_assumption.anomalies.has_only_stale_reads()
         {
             Severity::Unclear
         } else {

@@ -54,7 +54,8 @@ pub fn fit_to_rounds(
     if let Some(start) = starts.rfind(|it| *it <= wrong)
         && trail.rank(faults.to_vec()).is_empty()
     {
-        // Undo the narrowing above, and widen the trail to the start of its round.
+        // No fault is left. `clear_until` sets the time before which faults are ruled out, so 0
+        // lets them all count again. It never moves the trail's window back, so do that here.
         trail.clear_until(0);
         trail.window.start = trail.window.start.min(start.as_nanos() as u64);
     }
@@ -81,37 +82,43 @@ pub fn find_failed_round(
     let round_at = |ms: u64| rounds.iter().rposition(|it| it.from_ms <= ms);
     let round_of = |id: u64| rounds.iter().position(|it| it.faults.contains(&id));
 
+    // Find the time of the violation. That is when its evidence was complete, or when a breakdown
+    // began, whichever is earlier. A breakdown is a system that did not work after a round, which
+    // later phases only confirm. Without either, take the time at which a check during the load
+    // first saw any violation.
     let proven_ms = leads.map(|it| it.until_ms.max(0) as u64);
     let first_seen_ms = course.violation_seen.map(|at| at.as_millis() as u64);
-    // A breakdown is a system that did not work after a round. It ends the load, and later phases
-    // only confirm it. So take the earlier time.
-    let at_ms = [proven_ms, final_breakdown_ms(course)];
-    let at_ms = at_ms.into_iter().flatten().min();
-    let at_ms = at_ms.or(first_seen_ms)?;
+    let earliest_ms = [proven_ms, final_breakdown_ms(course)]
+        .into_iter()
+        .flatten()
+        .min();
+    let at_ms = earliest_ms.or(first_seen_ms)?;
 
+    // The evidence spans the rounds from `first` to `last`.
     let last = round_at(at_ms)?;
-    // Among the rounds that the evidence spans, prefer the round of the likeliest fault.
     let from_ms = leads.map_or(at_ms, |it| it.from_ms.max(0) as u64);
     let first = rounds
         .partition_point(|it| it.until_ms <= from_ms)
         .min(last);
 
+    // Among those, prefer the round of the likeliest fault.
     let faults = leads.iter().flat_map(|it| &it.faults).take(LIKELY_FAULTS);
-    let by_fault = faults.filter_map(|fault| round_of(fault.id?));
-    let likeliest = by_fault
+    let rounds_of_faults = faults.filter_map(|fault| round_of(fault.id?));
+    let likeliest = rounds_of_faults
         .clone()
         .find(|it| (first..=last).contains(it))
         .unwrap_or(last);
 
-    // Add further suspects. A milder violation may have led to this one, and a round may reveal the
-    // damage of the round before it.
+    // Add further suspects.
     let others = [
+        // The first violation that was seen may be a milder one, which led to this one.
         first_seen_ms.and_then(round_at),
         Some(last),
+        // A round may reveal the damage of the round before it.
         likeliest.checked_sub(1),
     ];
     let mut suspects = vec![likeliest];
-    for round in others.into_iter().flatten().chain(by_fault) {
+    for round in others.into_iter().flatten().chain(rounds_of_faults) {
         if !suspects.contains(&round) {
             suspects.push(round);
         }
@@ -143,8 +150,9 @@ pub fn find_failed_round(
     Some(failed)
 }
 
-/// Returns the beginning of a breakdown that no round has followed. A load continues after a missed
-/// failover, and a later violation may have nothing to do with it.
+/// Returns the beginning of a breakdown that no round has followed. Most breakdowns end the load.
+/// The exception is a missed failover, and a violation in a later round may have nothing to do with
+/// it.
 fn final_breakdown_ms(course: &Course) -> Option<u64> {
     let began_ms = course.breakdown.as_ref()?.time.start.as_millis() as u64;
     if course.rounds.last()?.from_ms > began_ms {
@@ -216,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn the_round_of_the_evidence_comes_before_any_weight_and_any_milder_violation() {
+    fn the_round_of_the_evidence_comes_before_a_likelier_fault_and_any_milder_violation() {
         assert_eq!(
             find(2950..3100, &[1, 2], Some(1600)).unwrap().suspects,
             [2, 0, 1]

@@ -20,14 +20,17 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     let (course, meter) = (&record.course, &record.clients.meter);
     let mut reasons = Vec::new();
 
-    // In a steered run, a soak has written the schedule. Its faults are short and late by design,
-    // and the soak has other runs. The scripts of a playlist come from a file, and say themselves
-    // what must succeed.
-    let needs_success = !plan.load.workload.has_only_tests()
-        && !plan.series.is_steered()
-        && plan.faults.playlist.is_none();
+    // Some operation must succeed under a fault, with three exceptions. The user's tests have a
+    // check of their own for that. A soak may write the faults of a run itself, which are then
+    // short and late by design, and it has other runs. The scenarios of a campaign file say
+    // themselves what must succeed.
+    let has_only_tests = plan.load.workload.has_only_tests();
+    let is_written_by_soak = plan.series.is_steered();
+    let has_file_scenarios = plan.faults.playlist.is_some();
+    let needs_success = !has_only_tests && !is_written_by_soak && !has_file_scenarios;
     if needs_success && lacks_success_under_faults(&plan.system, record) {
-        let hint = if plan.faults.is_drawn() {
+        let generates_faults = plan.faults.is_drawn();
+        let hint = if generates_faults {
             "try other --faults or --targets, or a higher --rate"
         } else {
             "let the faults of the schedule last longer, or raise --rate"
@@ -39,9 +42,10 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
     reasons.extend(course.uptime.as_ref().and_then(outages::downtime_failure));
 
     let (info, workload) = (&plan.system.info, plan.load.workload);
-    // `unanswered` is set once the final reads have taken place, so every node has had its chance
-    // to serve.
-    if let Some(missed) = &course.unanswered
+    // Judge single nodes only after the final reads, which give every node its chance to serve. The
+    // list of the nodes that missed some is `None` until then.
+    let missed_final_reads = &course.unanswered;
+    if let Some(missed) = missed_final_reads
         && untested::must_every_node_serve(info, workload)
     {
         reasons.extend(nodes_that_only_fail(info, workload, meter));
@@ -52,8 +56,10 @@ pub fn find_reasons(plan: &Plan, record: &RunRecord) -> Vec<Failure> {
 
 /// Returns whether an operation could have taken effect under a fault, and none did.
 pub fn lacks_success_under_faults(system: &SystemPlan, record: &RunRecord) -> bool {
-    // The list is empty if any fault had a success, or if no fault allowed one.
-    !untested::untested_faults(system, &record.clients.exposure, &record.course.faults).is_empty()
+    let (exposure, faults) = (&record.clients.exposure, &record.course.faults);
+    // The faults that left the system able to serve. One success under any fault clears this list.
+    let missed_chances = untested::untested_faults(system, exposure, faults);
+    !missed_chances.is_empty()
 }
 
 fn nodes_that_only_fail(

@@ -1,4 +1,12 @@
-//! Checks the tests and the faults that the user has run during `tribunal up`.
+//! The part of the verdict that applies only to `tribunal up`.
+//!
+//! That command keeps a system running while the user's own tests drive it. The tests ask for each
+//! fault with `tribunal fault`, and report a failure with `tribunal down --failed TEXT`. When the
+//! run ends, a reported failure makes it invalid, and a fault without effect makes it unknown.
+//!
+//! `Course` holds the observations of a run. Its field `orders` has the reported failures, the
+//! faults that were marked `--optional`, and the period in which the system was up. The field is
+//! `None` under any other command, and both functions then find nothing.
 
 use serde_json::json;
 use tribunal_nemesis::Outcome;
@@ -11,27 +19,39 @@ use super::circumstances::describe_fault_before;
 
 /// Returns a violation if the user's tests have reported a failure.
 pub fn check_tests(course: &Course) -> Option<Check> {
-    // `orders` records what the user did and reported. Only `tribunal up` sets it.
     let orders = course.orders.as_ref()?;
-    let headline = orders.failures.first()?.lines().next().unwrap_or_default();
+    let first_failure = orders.failures.first()?;
+    let headline = first_failure.lines().next().unwrap_or_default();
 
-    let about = plural(orders.failures.len() as u64, "failed test");
-    let shown = orders.failures.join("\n\n");
-    let witness = json!({
-        "began_ms": orders.time.start.as_millis() as u64,
-        "at_ms": orders.time.end.as_millis() as u64,
-        "lines": Vec::from_iter(shown.lines()),
+    // A failure is reported without a time, so the violation spans the whole period in which the
+    // system was up.
+    let uptime = &orders.time;
+    let summary = plural(orders.failures.len() as u64, "failed test");
+    let terminal_text = orders.failures.join("\n\n");
+    let json_details = json!({
+        "began_ms": uptime.start.as_millis() as u64,
+        "at_ms": uptime.end.as_millis() as u64,
+        "lines": Vec::from_iter(terminal_text.lines()),
     });
 
-    let fault = describe_fault_before(&course.faults, orders.time.end);
-    let says = format!("A test failed: {}. {fault}", headline.trim_end_matches('.'));
-    let says = FailureKind::TestFailed(headline.to_owned()).because(says);
-    // `Waited::Never`: the violation rests on no deadline, so an overloaded host cannot excuse it.
-    Some(Check::invalid(TESTS, about, witness, shown, Waited::Never).saying(says))
+    let last_fault = describe_fault_before(&course.faults, uptime.end);
+    let sentence = format!(
+        "A test failed: {}. {last_fault}",
+        headline.trim_end_matches('.')
+    );
+    let failure = FailureKind::TestFailed(headline.to_owned()).because(sentence);
+
+    // A violation that rests on a deadline proves nothing if the host was overloaded at the time.
+    // This one rests on no deadline.
+    let waited = Waited::Never;
+    Some(Check::invalid(TESTS, summary, json_details, terminal_text, waited).saying(failure))
 }
 
-/// Returns a failure for each fault without effect. The user has placed each fault on purpose, so
-/// no other fault makes up for it.
+/// Returns a reason for an unknown verdict for each fault that was skipped or had no effect.
+/// `--optional` excuses a fault without effect, but not a skipped one.
+///
+/// Other runs only need an effect from each kind of fault. Here the user has placed each fault on
+/// purpose, so no other fault makes up for it.
 pub fn faults_without_effect(course: &Course) -> Vec<Failure> {
     let Some(orders) = &course.orders else {
         return Vec::new();

@@ -1,4 +1,5 @@
-//! Runs every checker that applies to a run.
+//! Runs every checker that applies to a finished run, and builds its report. Each checker's result
+//! is a `Check`, which is one line of that report.
 //!
 //! The *history* has the clients' operations. The *record* has everything else that happened, and
 //! its `course` has the outcome of each phase.
@@ -48,8 +49,8 @@ pub async fn judge_run(
     live: Option<&LiveResult>,
     folder: &RunFolder,
 ) -> anyhow::Result<Judgement> {
-    // Fail as the harness if a fault has spoilt a disk. No real host would have had these files, so
-    // no violation could count.
+    // A fault may have failed halfway through changing a node's files. No real host would have had
+    // such a disk, so no violation could count. That is a failure of the harness.
     let mut faults = record.course.faults.iter();
     if let Some(fault) = faults.find(|it| it.evidence.facts.contains_key(SPOILT_DISK)) {
         anyhow::bail!("{}", fault.reason.as_deref().unwrap_or_default());
@@ -62,6 +63,7 @@ pub async fn judge_run(
     } = checked.map_err(|error| with_kept_history(error, plan, folder))?;
     checks.extend(check_record(plan, record, folder).await?);
     checks.extend(live::check_early_end(&record.course, &checks));
+    // The first check gives the headline. A broken invariant goes ahead of mere stale reads.
     invariants::rank(&mut checks);
 
     // Deciding by the table in `rules.rs` is the only step that can change a verdict. The later
@@ -70,7 +72,8 @@ pub async fn judge_run(
     let mut checks = Vec::from_iter(checks.into_iter().map(|it| case.decide(it)));
     limits::name_limits(&mut checks, plan, &record.course);
 
-    let mut report = summary::summarize(plan, record, live, folder, checks, case.unpromised);
+    let kinds_beyond_contract = case.unpromised;
+    let mut report = summary::summarize(plan, record, live, folder, checks, kinds_beyond_contract);
     report.notes.extend(node_ends::trace_notes(&report, folder));
     let edges = NodeEdges::of(&plan.system.info, record);
     leads::add_to(&mut report, record, &edges, refutation.as_ref(), folder);
@@ -91,6 +94,7 @@ async fn check_history(
             vec![check_detection(plan.system.nodes, record, folder)?],
             None,
         ),
+        // The user's checker follows below, and `check_record` has the other two.
         Judge::OwnCheck | Judge::Tests | Judge::Properties => (Vec::new(), None),
     };
 
@@ -101,7 +105,8 @@ async fn check_history(
     Ok(Checked { checks, refutation })
 }
 
-/// Checks the consistency model, and also durability if that model allows lost writes.
+/// Checks the consistency model. A model that is weaker than linearizability allows lost writes, so
+/// it also gets a check of durability.
 async fn check_consistency(
     checker: Checker,
     plan: &Plan,
@@ -145,10 +150,12 @@ async fn check_consistency(
 
     // Lost data is the worse finding, so it comes first.
     let mut checks = Vec::from_iter(durability.into_iter().chain([consistency]));
-    // If the run repeated its final reads until a limit, tell the first check so, because an
-    // overloaded host may excuse a missed limit. Under a weaker model, only durability depends on
-    // that wait.
-    if checks[0].checker == DURABILITY || !plan.checks.has_weaker_model() {
+    // The run may have repeated its final reads until a limit. A node that was only slow then looks
+    // as if it had lost data, which an overloaded host may excuse. So note that wait in the check
+    // that finds lost data. Under a weaker model that is durability, and otherwise the model's own
+    // check.
+    let finds_lost_data = checks[0].checker == DURABILITY || !plan.checks.has_weaker_model();
+    if finds_lost_data {
         overload::note_wait_for_reads(&mut checks[0], &record.course);
     }
     Ok((checks, refutation))
@@ -187,9 +194,11 @@ async fn check_record(
     Ok(checks)
 }
 
+/// Checks a system whose nodes are failure detectors, by comparing their suspicions with the
+/// faults.
 fn check_detection(nodes: u8, record: &RunRecord, folder: &RunFolder) -> anyhow::Result<Check> {
-    // Suspicions must end only after a complete heal. The heal's time is 0 if the run never got
-    // there.
+    // In the end, no node may be suspected. Demand that only if the heal was complete. Its time is
+    // 0 if the run never got there.
     let course = &record.course;
     let healed_ns = course.healing.healed_ns;
     let is_healed = course.is_healed() && !course.interrupted && healed_ns > 0;

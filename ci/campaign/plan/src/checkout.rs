@@ -2,7 +2,15 @@
 //!
 //! Paths are relative to the file. But files get copied, and runs get downloaded. So the key
 //! `checkout` says where the project's root was, and paths below it are first looked for in the
-//! current checkout.
+//! current checkout. For example, a run in `/a/runs/1` saves:
+//!
+//! ```text
+//! checkout = "../.."
+//! system = "../../kv/system.toml"
+//! ```
+//!
+//! So the system is `kv/system.toml` below the root. A replay of that file from within the clone
+//! `/b` tests `/b/kv/system.toml`, even if the file itself is in a folder for downloads.
 
 use std::path::{Path, PathBuf};
 
@@ -106,18 +114,21 @@ impl CampaignPaths {
         let folder = current.join(folder).canonicalize().ok()?;
         let written = folder.join(self.checkout.as_ref()?);
 
-        // Prefer the current checkout, then the root as written, then any folder above the file.
+        // Try in this order: the working folder's repository, the working folder itself, the file's
+        // repository, the root as written, and any folder above the file.
         let at_hand = [git_root(current), Some(current), git_root(&folder)];
         let roots = at_hand.into_iter().flatten().chain([&*written]);
         let mut roots = roots.chain(folder.ancestors());
         let mut found = roots.find(|it| self.is_checkout(it));
 
-        // A run's own campaign file has a schedule next to it, and a file without one is a copy.
-        // For a copy, fall back to the working folder. The commands in its scenarios would
-        // otherwise run at the written relative path, such as `../..`, which now leads to an
-        // unrelated folder.
+        // A file with neither a test nor a system's file has nothing by which to recognise the
+        // root. The commands in its scenarios would then run at the written path, such as `../..`.
+        // For a copy of the file, that leads to an unrelated folder, so take the working folder
+        // instead. A run's own campaign file has a schedule next to it, and a file without one is a
+        // copy.
         let is_copy = !folder.join(SCHEDULE).exists();
-        if is_copy && self.test.is_empty() && self.system_file().is_none() {
+        let has_no_landmark = self.test.is_empty() && self.system_file().is_none();
+        if is_copy && has_no_landmark {
             found = found.or(Some(current));
         }
         found?.canonicalize().ok()
@@ -135,7 +146,12 @@ impl CampaignPaths {
         };
         let is_file_of_test =
             |word: &String| Path::new(word).is_relative() && tests.join(word).exists();
-        self.test.iter().any(is_file_of_test) || tests.exists() && root.join(GIT_FOLDER).exists()
+        if self.test.iter().any(is_file_of_test) {
+            return true;
+        }
+        // A command such as `make` names no file. The folder of the tests is weak evidence by
+        // itself, so the root must also be that of a repository.
+        tests.exists() && root.join(GIT_FOLDER).exists()
     }
 
     fn system_file(&self) -> Option<&Path> {

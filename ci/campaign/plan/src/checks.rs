@@ -1,4 +1,9 @@
-//! The part of a plan that says how a run is checked.
+//! The part of a plan that says how a run is checked. Each workload has its usual `Judge`, which is
+//! mostly a checker of the history. `--level` and `--spec`, or the same keys in a manifest, replace
+//! that with the guarantee that the system makes.
+//!
+//! Most histories are checked only after the run. There are two exceptions, which have a *live
+//! check* that can stop a run: linearizability (`Checker::Order`), and regular sets.
 
 use std::time::Duration;
 
@@ -21,7 +26,8 @@ use super::load::LoadPlan;
 const DEFAULT_TIMEOUT: Time = Time(Duration::from_secs(120));
 const DEFAULT_MEMORY: Size = Size(2 << 30);
 
-/// The usual `spec` of the workload `set`.
+/// The usual `spec` of the workload `set`: a read has every element that was acknowledged before it
+/// began. Unlike linearizability, this lets reads disagree about an element that is being added.
 const REGULAR: &str = Property::Regular.name();
 
 /// The extra time that a failure detector gets on a busy host.
@@ -83,7 +89,9 @@ impl CheckPlan {
         })
     }
 
-    /// Returns whether registers are held to less than linearizability.
+    /// Returns whether registers are held to less than linearizability. Their run then also needs a
+    /// check for lost writes. Regular sets use `Checker::Weaker` too, but that finds a lost
+    /// element.
     pub fn has_weaker_model(&self) -> bool {
         matches!(self.judge, Judge::History(Checker::Weaker { .. })) && !self.has_regular_sets
     }
@@ -208,9 +216,9 @@ fn check_live_checking(judge: Judge, info: &SystemInfo, load: &LoadPlan) -> anyh
 
     let name = judge.name();
     // Without a live check, a test, a log line or an assertion can still stop the run.
-    // `shares_ports` is true if a manifest has programs that run on this host, whose output the run
-    // watches.
-    if !load.has_tests && !info.shares_ports() {
+    // The run sees the last two only if a manifest has programs on this host.
+    let has_local_programs = info.programs().next().is_some();
+    if !load.has_tests && !has_local_programs {
         refuse!(
             "--stop-on-invalid needs a workload that is checked during the run, and {name} is checked \
              when the run is over; leave it out"

@@ -1,5 +1,20 @@
 //! Refuses faults that a system does not claim to survive, unless the user insists. Violations
 //! under such faults prove nothing against the system.
+//!
+//! A *contract* gives each kind of fault an `Extent`: none, one, a minority or all of the nodes.
+//!
+//! ```text
+//! [contract]
+//! stands = { kill = "minority", clock = "none" }
+//! serves-without = "one"
+//! ```
+//!
+//! With five nodes, this system survives a kill as long as at most two nodes are *away*: down,
+//! paused or cut off, by any fault. It also promises to go on serving while one node is away. A
+//! `Budget` has the limits of `stands` as numbers, so `budget.of(Kill)` is 2 here.
+//!
+//! Each service of a system has its own contract. `services_alone` gives each as a system of its
+//! own, which the code calls `alone`.
 
 use std::cmp;
 use std::path::Path;
@@ -27,10 +42,11 @@ pub fn beyond_contract_reason(what: &str, system: &str, faults: &str) -> String 
 }
 
 impl SystemPlan {
-    /// Returns how many nodes each kind of fault may hit, according to the system's contract. The
-    /// budget also counts the nodes that are away under other faults. A contract may instead mark a
-    /// limit as `by-itself`, so that only faults of its own kind count. Faults within the budget
-    /// keep to such a limit too.
+    /// Returns how many nodes may be away while a fault of each kind is in place.
+    ///
+    /// A contract may mark a limit as `by-itself`, so that nodes under other faults do not count.
+    /// The budget ignores that mark. It is thus stricter, and faults within it keep to the
+    /// contract.
     pub fn fault_budget(&self) -> Budget {
         let limits = self.info.contract.limits();
         let limited = limits.filter(|(_, limit)| limit.extent != Extent::All);
@@ -39,8 +55,10 @@ impl SystemPlan {
             Some((name.parse().ok()?, most))
         });
         let mut budget = Budget {
+            // A contract has no limit for all kinds together, only one for each kind.
             all: None,
             with: with.collect(),
+            // These faults run one command for the whole cluster, and count as one node.
             once: self.info.cluster_faults().into_iter().collect(),
             clocks: self.info.contract.clocks_within,
         };
@@ -75,8 +93,8 @@ impl SystemPlan {
         own.filter_map(|(name, _)| name.parse().ok()).collect()
     }
 
-    /// Returns the positions of the faults that go beyond the contract, together with the faults
-    /// that they overlap.
+    /// Returns the positions of the faults that go beyond the contract, either on their own or
+    /// because other faults take further nodes away at the same time. This respects `by-itself`.
     pub(crate) fn find_exceeding(&self, faults: &[ScheduledFault]) -> Vec<usize> {
         let by_themselves = self.kinds_limited_by_themselves();
         self.fault_budget()
@@ -111,15 +129,16 @@ impl SystemPlan {
                 continue;
             };
             let is_beyond = |kind: &FaultKind| {
-                let least = budget.least(*kind, part, self.nodes.into());
-                faults.contains(kind) && least > budget.of(*kind)
+                let fewest_nodes_hit = budget.least(*kind, part, self.nodes.into());
+                faults.contains(kind) && fewest_nodes_hit > budget.of(*kind)
             };
             if let Some(kind) = target.kinds().into_iter().find(is_beyond) {
                 return Err(self.refusal(kind, &format!("--targets {target}: ")));
             }
         }
 
-        // Measure a drift at the shortest fault, which may keep the clock within its limit.
+        // The error of a drifting clock grows with the length of its fault. So refuse a drift only
+        // if even the shortest fault would exceed the limit.
         let offset = |clock: &ClockChange| clock.farthest(Duration::from_millis(LASTS_MS_MIN));
         let is_beyond =
             |clock: &&ClockChange| budget.clocks.is_some_and(|most| offset(clock) > most);
@@ -137,15 +156,17 @@ impl SystemPlan {
         faults: &[FaultKind],
         draw: &FaultOptions,
     ) -> anyhow::Result<()> {
-        // `alone` is the plan for a system of only that service, with the service's own contract.
         for (service, alone) in &self.services_alone() {
             let budget = alone.fault_budget();
             let is_named = |it: &&TargetArg| matches!(&it.value, TargetChoice::Named(name, _) if *name == service.name);
             for target in List::items(&draw.targets).iter().filter(is_named) {
-                // A target without a kind means the kinds that the service can have.
                 let mut kinds = faults.to_vec();
                 kinds.retain(|it| target.applies_to(*it));
-                kinds.retain(|it| target.fault.is_some() || budget.of(*it) > 0);
+                // `kill:db` insists on a kill, and is refused if `db` survives none. A plain `db`
+                // asks only for the kinds that `db` does survive.
+                if target.fault.is_none() {
+                    kinds.retain(|it| budget.of(*it) > 0);
+                }
 
                 let only_this = FaultOptions {
                     targets: Some(List(vec![target.clone()])),
@@ -175,8 +196,8 @@ impl SystemPlan {
         let budget = self.fault_budget();
         if let Some(index) = self.find_exceeding(&schedule.faults).first() {
             let fault = &schedule.faults[*index];
-            let alone = self.find_exceeding(std::slice::from_ref(fault));
-            let together = if alone.is_empty() {
+            let is_allowed_singly = self.find_exceeding(std::slice::from_ref(fault)).is_empty();
+            let together = if is_allowed_singly {
                 ", together with other faults"
             } else {
                 ""
@@ -242,15 +263,16 @@ impl SystemPlan {
 
     /// Returns whether the other nodes promise to serve while these are gone.
     pub fn serves_without(&self, away: &[Node]) -> bool {
-        // Each service must be able to spare its nodes among `away`. Among several services, the
-        // one with clients must also have a `serves-without` of its own, even if it loses no node.
-        // A database that survives helps only if that service turns to another database node.
         self.services_alone().into_iter().all(|(service, alone)| {
+            let lost = nodes_within(&service, away);
+            let can_spare_its_nodes = alone.info.serves_without(alone.nodes, &lost);
+
+            // Say that an app uses a database, which loses a node and survives that. Clients are
+            // served only if the app turns to another database node. So the service with the
+            // clients must have a `serves-without` of its own, even if it loses no node.
+            let needs_promise = service.duty == Duty::Clients && self.info.is_composed();
             let has_promise = alone.info.contract.serves_without != Extent::None;
-            alone
-                .info
-                .serves_without(alone.nodes, &nodes_within(&service, away))
-                && (has_promise || service.duty != Duty::Clients || !self.info.is_composed())
+            can_spare_its_nodes && (has_promise || !needs_promise)
         })
     }
 

@@ -2,6 +2,10 @@
 //! comment on each field of `FaultOptions` is its text in `--help`.
 //!
 //! A value may be for one kind of fault: `--targets kill:leader`, `--fault-lasts 1s,partition:3s`.
+//!
+//! A system's *own* faults are those that its manifest defines with commands. The fault `crash-at`
+//! ends a built-in node right after an *output*: it has sent a message, answered a client, or
+//! persisted a record. An output is *early* if it leaves before an earlier record is durable.
 
 use std::fmt;
 use std::str::FromStr;
@@ -99,55 +103,63 @@ impl FaultOptions {
     }
 
     /// Removes the values that apply to none of `faults`. Returns each as the user would type it,
-    /// with the faults that it does apply to. A value that names no kind applies to `any`. Callers
-    /// pass `faults` again, or the default kinds if there are no faults, so that an error can
-    /// suggest some.
+    /// with the faults that it does apply to.
+    ///
+    /// A *plain* value, such as `--fault-lasts 1s`, suits every kind of fault. It is taken to apply
+    /// to `kinds_of_plain_values`, which is usually `faults`. If that is empty, pass the default
+    /// kinds, so that an error can suggest some.
     pub fn remove_unused(
         &mut self,
         faults: &[FaultKind],
-        any: &[FaultKind],
+        kinds_of_plain_values: &[FaultKind],
     ) -> Vec<(String, Vec<FaultKind>)> {
         let mut unused = Vec::new();
-        // This test also records each unused value.
-        let mut is_unused = |flag: &str, value: &dyn fmt::Display, kinds: Vec<FaultKind>| {
-            let is_unused = !kinds.iter().any(|kind| faults.contains(kind));
-            if is_unused {
+        // Returns true, and records the value, if none of its `kinds` is among the faults.
+        let mut note_if_unused = |flag: &str, value: &dyn fmt::Display, kinds: Vec<FaultKind>| {
+            let is_used = kinds.iter().any(|kind| faults.contains(kind));
+            if !is_used {
                 unused.push((format!("--{flag} {value}"), kinds));
             }
-            is_unused
+            !is_used
         };
-        let with = |option| {
+        let kinds_with = |option| {
             let all = FaultKind::ALL.iter().copied();
             all.filter(|kind| kind.has_option(option)).collect()
         };
-        let named = |kind: Option<FaultKind>| kind.map_or(any.to_vec(), |kind| vec![kind]);
+        let kinds_of = |kind: Option<FaultKind>| {
+            kind.map_or(kinds_of_plain_values.to_vec(), |kind| vec![kind])
+        };
 
-        // `applies_to` also covers a system's own faults, which `kinds` leaves out.
+        // Ask `applies_to` first, because `kinds` leaves out a system's own faults.
         List::remove(&mut self.targets, |it| {
-            !faults.iter().any(|kind| it.applies_to(*kind)) && is_unused("targets", it, it.kinds())
+            let is_used = faults.iter().any(|kind| it.applies_to(*kind));
+            !is_used && note_if_unused("targets", it, it.kinds())
         });
         List::remove(&mut self.strength, |it| {
-            is_unused("strength", it, named(it.fault))
+            note_if_unused("strength", it, kinds_of(it.fault))
         });
 
         // These flags apply only to the faults that have the matching option.
-        (self.shapes).take_if(|it| is_unused("shapes", it, with(FaultOption::Shape)));
-        (self.cuts).take_if(|it| is_unused("cuts", it, with(FaultOption::Cut)));
-        (self.clocks).take_if(|it| is_unused("clocks", it, with(FaultOption::Clock)));
-        (self.crash_after).take_if(|it| is_unused("crash-after", it, with(FaultOption::Crash)));
-        (self.crash_within).take_if(|it| is_unused("crash-within", it, with(FaultOption::Crash)));
-        (self.crash_lag).take_if(|it| is_unused("crash-lag", it, with(FaultOption::Crash)));
+        (self.shapes).take_if(|it| note_if_unused("shapes", it, kinds_with(FaultOption::Shape)));
+        (self.cuts).take_if(|it| note_if_unused("cuts", it, kinds_with(FaultOption::Cut)));
+        (self.clocks).take_if(|it| note_if_unused("clocks", it, kinds_with(FaultOption::Clock)));
+        (self.crash_after)
+            .take_if(|it| note_if_unused("crash-after", it, kinds_with(FaultOption::Crash)));
+        (self.crash_within)
+            .take_if(|it| note_if_unused("crash-within", it, kinds_with(FaultOption::Crash)));
+        (self.crash_lag)
+            .take_if(|it| note_if_unused("crash-lag", it, kinds_with(FaultOption::Crash)));
 
         // These flags apply to any fault.
-        (self.max_faulty).take_if(|it| is_unused("max-faulty", it, named(None)));
-        (self.quiet).take_if(|it| is_unused("quiet", it, named(None)));
-        (self.recovery).take_if(|it| is_unused("recovery", it, named(None)));
+        (self.max_faulty).take_if(|it| note_if_unused("max-faulty", it, kinds_of(None)));
+        (self.quiet).take_if(|it| note_if_unused("quiet", it, kinds_of(None)));
+        (self.recovery).take_if(|it| note_if_unused("recovery", it, kinds_of(None)));
 
         // Each value of these flags can name its own kind.
         let (interval, lasts) = (&mut self.fault_interval, &mut self.fault_lasts);
-        for (flag, paces) in [("fault-interval", interval), ("fault-lasts", lasts)] {
-            paces.take_if(|Intervals(all)| {
-                all.retain(|it| !is_unused(flag, it, named(it.fault)));
+        for (flag, times) in [("fault-interval", interval), ("fault-lasts", lasts)] {
+            times.take_if(|Intervals(all)| {
+                all.retain(|it| !note_if_unused(flag, it, kinds_of(it.fault)));
                 all.is_empty()
             });
         }
@@ -178,18 +190,26 @@ impl FaultOptions {
         options.crash_within = self.crash_within.map(u64::from);
         options.crash_lag = self.crash_lag.unwrap_or_default().0;
 
-        // A value without a kind is the default for all kinds. Each entry of `paces` is a pair of
-        // the interval and the length for one kind.
-        for paced in self.fault_interval.iter().flat_map(|paces| &paces.0) {
-            match paced.fault {
-                None => options.interval = Some(paced.value.0),
-                Some(kind) => options.paces.entry(kind).or_default().0 = Some(paced.value.0),
+        // A value without a kind is the default for all kinds. `paces` has the values for single
+        // kinds.
+        for arg in self.fault_interval.iter().flat_map(|Intervals(all)| all) {
+            let Time(time) = arg.value;
+            match arg.fault {
+                None => options.interval = Some(time),
+                Some(kind) => {
+                    let (interval, _) = options.paces.entry(kind).or_default();
+                    *interval = Some(time);
+                }
             }
         }
-        for paced in self.fault_lasts.iter().flat_map(|paces| &paces.0) {
-            match paced.fault {
-                None => options.lasts = Some(paced.value.0),
-                Some(kind) => options.paces.entry(kind).or_default().1 = Some(paced.value.0),
+        for arg in self.fault_lasts.iter().flat_map(|Intervals(all)| all) {
+            let Time(time) = arg.value;
+            match arg.fault {
+                None => options.lasts = Some(time),
+                Some(kind) => {
+                    let (_, lasts) = options.paces.entry(kind).or_default();
+                    *lasts = Some(time);
+                }
             }
         }
 
@@ -243,12 +263,12 @@ impl FaultOptions {
 
     /// Refuses a value that applies to none of these faults.
     fn check_used(&self, faults: &List<FaultKind>) -> anyhow::Result<()> {
-        let any = if faults.0.is_empty() {
+        let kinds_of_plain_values = if faults.0.is_empty() {
             FaultKind::DEFAULT
         } else {
             &faults.0
         };
-        let unused = self.clone().remove_unused(&faults.0, any);
+        let unused = self.clone().remove_unused(&faults.0, kinds_of_plain_values);
         let Some((flag, about)) = unused.into_iter().next() else {
             return Ok(());
         };
@@ -395,7 +415,7 @@ impl TargetArg {
     /// to a system's own faults.
     pub fn applies_to(&self, kind: FaultKind) -> bool {
         let is_for_own = self.fault.is_none() && matches!(self.value, TargetChoice::Named(..));
-        self.kinds().contains(&kind) || is_for_own && kind.is_own()
+        self.kinds().contains(&kind) || (is_for_own && kind.is_own())
     }
 }
 
@@ -426,15 +446,15 @@ pub struct Intervals(pub Vec<IntervalArg>);
 impl FromStr for Intervals {
     type Err = String;
     fn from_str(text: &str) -> Result<Self, String> {
-        let mut paces: Vec<IntervalArg> = Vec::new();
+        let mut args: Vec<IntervalArg> = Vec::new();
         for word in text.split(',') {
-            let paced: IntervalArg = word.trim().parse()?;
-            if paces.iter().any(|other| other.fault == paced.fault) {
+            let arg: IntervalArg = word.trim().parse()?;
+            if args.iter().any(|other| other.fault == arg.fault) {
                 return Err(format!("expected one time for each kind, found {word} too"));
             }
-            paces.push(paced);
+            args.push(arg);
         }
-        Ok(Intervals(paces))
+        Ok(Intervals(args))
     }
 }
 

@@ -1,9 +1,22 @@
-//! The part of a plan that says which faults a run has. They come from a schedule file, from
-//! scripts, from the user during the run, or are *drawn*: generated at random from the seed.
+//! The part of a plan that says which faults a run has. `FaultPlan::resolve` settles their kinds,
+//! and the other methods generate the random ones. To *draw* is to generate from the seed.
 //!
-//! A *script* is the steps of one scenario, and a *playlist* is a list of scripts. A *stack* is a
-//! system with named services, and an *edge* is the connections from one service to another. A
-//! *budget* says how many nodes each kind of fault may hit.
+//! The faults come from one of five sources, which three predicates tell apart:
+//!
+//! | source | `is_drawn` | `has_scripts` | `has_steps` |
+//! |---|---|---|---|
+//! | Tribunal's scenarios, and random faults among them (the default) | yes | yes | yes |
+//! | only random faults (`only_random`) | yes | no | no |
+//! | the scenarios of a campaign file (`playlist`) | no | no | yes |
+//! | a schedule file | no | no | no |
+//! | the user, during `tribunal up` (`is_on_demand`) | no | no | no |
+//!
+//! A *script* is the steps of one scenario, and a *schedule* is a list of faults with their times.
+//! Random faults need *room*: each kind must fit into the time of the load, next to the others.
+//! They also keep to a *budget*, which says how many nodes the contract lets each kind take away.
+//!
+//! A *stack* is a system with named services. There, a fault hits a *place*: either a service, or
+//! an *edge*, which is the connections from one service to another.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -40,7 +53,9 @@ const EXTENSIONS_MAX: u32 = 4;
 /// The kinds that are default faults only for a service whose `stands` names them.
 pub(super) const OPT_IN_KINDS: [FaultKind; 2] = [FaultKind::PowerLoss, FaultKind::Clock];
 
-/// The kinds that, as defaults, need neither room among the random faults nor an effect.
+/// The kinds that Tribunal may add to a system's default faults, for the sake of its scenarios. The
+/// user has not asked for them then. So they are dropped from the random faults if those lack room,
+/// and the verdict does not require that they take effect.
 const EXTRA_KINDS: [FaultKind; 5] = [
     FaultKind::HELD_LINKS,
     FaultKind::PowerLoss,
@@ -61,6 +76,7 @@ pub struct FaultPlan {
     /// True if the user asks for each fault during the run. `kinds` are then the faults that may
     /// come.
     pub is_on_demand: bool,
+    /// The flags that shape random faults, such as `--targets`.
     pub draw: FaultOptions,
     /// True if all kinds were requested at once, so that no single kind must take effect.
     pub has_all_kinds: bool,
@@ -104,7 +120,7 @@ impl FaultPlan {
         let playlist = tables::read_playlist(options, workload, setting.system)?;
         let kinds = match (&playlist, &options.faults) {
             (Some(playlist), None) => List(playlist.kinds()),
-            _ => requested_kinds(options, info),
+            _ => kinds_in_options(options, info),
         };
         let mut without_clock = BTreeMap::new();
         if kinds.0.contains(&FaultKind::Clock) {
@@ -175,7 +191,8 @@ impl FaultPlan {
         self.schedule_file.is_none() && self.playlist.is_none() && !self.is_on_demand
     }
 
-    /// Returns whether the run generates the scripts of the usual scenarios.
+    /// Returns whether the run generates the scripts of the usual scenarios. The scripts of a file
+    /// do not count here; see `has_steps`.
     pub fn has_scripts(&self) -> bool {
         self.is_drawn() && self.only_random.is_none()
     }
@@ -195,10 +212,10 @@ impl FaultPlan {
         self.kinds.0.iter().any(|kind| !self.is_scripted(*kind))
     }
 
-    /// Returns whether scenarios give a kind its turns. A user who names one of the extra kinds
-    /// wants it at random places too.
+    /// Returns whether the scenarios inject this kind often enough, so that it does not depend on
+    /// the random faults. A user who names one of the extra kinds wants it at random times too.
     pub fn is_scripted(&self, kind: FaultKind) -> bool {
-        SCRIPTED_KINDS.contains(&kind) || EXTRA_KINDS.contains(&kind) && self.is_default
+        SCRIPTED_KINDS.contains(&kind) || (EXTRA_KINDS.contains(&kind) && self.is_default)
     }
 
     /// Adds `held-links` to the defaults of a run with scenarios. That fault needs the same links
@@ -230,8 +247,8 @@ impl FaultPlan {
     /// Returns whether a kind is a default that a correct system may give nothing to hit: no node
     /// reads the clock, or the services never talk.
     pub fn is_optional(&self, kind: FaultKind, info: &SystemInfo) -> bool {
-        let is_between_services =
-            kind.is_on_clients() || kind == FaultKind::Partition && info.is_composed();
+        let is_partition_of_services = kind == FaultKind::Partition && info.is_composed();
+        let is_between_services = kind.is_on_clients() || is_partition_of_services;
         self.is_default && (EXTRA_KINDS.contains(&kind) || is_between_services)
     }
 
@@ -251,6 +268,7 @@ impl FaultPlan {
         needed
     }
 
+    /// Returns the input for the generator of random faults: the user's flags, within the contract.
     pub fn schedule_options(&self, setting: DrawSetting<'_>) -> ScheduleOptions {
         let info = &setting.system.info;
         let nodes = setting.system.nodes.into();
@@ -258,9 +276,9 @@ impl FaultPlan {
         let mut options = ScheduleOptions::new(&self.kinds.0, &known.roles, nodes, setting.time);
         self.draw.apply_to(&mut options);
 
-        // The contract limits the nodes that a fault may hit (`with`), and the error of clocks. The
-        // faults in `once` run one command for the whole cluster, so they have no choice of
-        // targets.
+        // The contract limits the nodes that are away under each kind of fault (`with`), and the
+        // error of clocks. The faults in `once` run one command for the whole cluster, so they have
+        // no choice of targets.
         let promised = setting.system.fault_budget();
         options.budget.once = promised.once;
         if !self.is_beyond_contract {
@@ -336,7 +354,8 @@ impl FaultPlan {
         schedule::draw(setting.seed, &options)
     }
 
-    /// Returns this plan adjusted to the edges that the start of the system has shown.
+    /// Returns this plan adjusted to the edges that the start of the system has shown. Until then,
+    /// the edges were guessed from `depends-on`. A kind that has no place left is dropped.
     pub fn with_observed(&self, observed: ObservedStart, setting: DrawSetting<'_>) -> FaultPlan {
         let mut faults = FaultPlan {
             observed: Some(observed),
@@ -345,16 +364,17 @@ impl FaultPlan {
         let mut placed = faults.kinds.clone();
         placed.0.retain(|kind| faults.has_nodes_for(*kind, setting));
 
-        // If a kind that the user named has no place left, keep the guessed edges. The run then
+        // Do not drop a kind that the user named. Keep the guessed edges instead, and the run then
         // shows that the kind has no effect.
-        if placed != faults.kinds && !self.is_default && !self.has_all_kinds {
+        let are_kinds_named = !self.is_default && !self.has_all_kinds;
+        if placed != faults.kinds && are_kinds_named {
             return self.clone();
         }
         faults.kinds = placed;
         faults
     }
 
-    /// Generates all random faults except the last one, that of `minority-down`.
+    /// Generates the random faults. The fault that closes a run is separate; see `draw_last_fault`.
     pub fn draw_schedule(&self, setting: DrawSetting<'_>) -> anyhow::Result<Schedule> {
         let mut kinds = self.kinds.0.clone();
         loop {
@@ -382,6 +402,7 @@ impl FaultPlan {
     /// Generates as many of the scripted kinds as fit into a few seconds between scripts.
     pub(super) fn draw_between_scripts(&self, setting: DrawSetting<'_>) -> Vec<ScheduledFault> {
         let mut brief = self.clone();
+        // A schedule normally ends with a time without faults, which these need not.
         brief.draw.quiet = Some(Time::default());
         let mut kinds = self.kinds.0.clone();
         kinds.retain(|kind| SCRIPTED_KINDS.contains(kind));
@@ -395,7 +416,8 @@ impl FaultPlan {
         }
     }
 
-    /// Chooses the last fault within one service, on as many nodes as it can spare.
+    /// Like `draw_last_fault`, for one service. Takes the most nodes without which it must still
+    /// serve.
     fn draw_last_fault_within(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         let budget = system.fault_budget();
         let mut kinds = self.kinds.0.clone();
@@ -418,7 +440,8 @@ impl FaultPlan {
         drawn.find(|last| system.must_serve(last))
     }
 
-    /// Chooses the nodes that stay broken at the end, in a service that must serve without them.
+    /// Chooses the *last fault*, that of the scenario `minority-down`. It keeps a few nodes broken
+    /// at the end of the load, in a service that must serve without them.
     pub fn draw_last_fault(&self, system: &SystemPlan, seed: u64) -> Option<LastFault> {
         let mut candidates = Vec::new();
         for (service, alone) in system.services_alone() {
@@ -444,14 +467,15 @@ impl FaultPlan {
             return time;
         }
         if let Some(options) = self.stack_options(setting) {
-            // Random faults need time to reach each place once. They may do without that if scripts
-            // give every kind its turns.
-            let needs_round = !self.has_scripts() || self.has_unscripted_kinds();
-            if needs_round && !self.draw.has_intervals() {
-                let seconds = options.time_for_round().as_secs_f64().ceil();
-                time = time.max(Duration::from_secs_f64(seconds));
+            // Random faults need time to reach each place with each kind once. They may do without
+            // that if the scenarios inject every kind, or if the user has set their intervals.
+            let must_reach_all = !self.has_scripts() || self.has_unscripted_kinds();
+            if must_reach_all && !self.draw.has_intervals() {
+                let seconds_to_reach_all = options.time_for_round().as_secs_f64().ceil();
+                time = time.max(Duration::from_secs_f64(seconds_to_reach_all));
             }
         } else if self.draw.recovery.is_some() {
+            // With `--recovery`, each fault is followed by that time for the cluster to recover.
             time = time.max(self.schedule_options(setting).time_for_turns());
         }
 
@@ -480,7 +504,7 @@ impl FaultPlan {
         if setting.system.info.stack().is_some() {
             kinds
                 .0
-                .retain(|kind| self.is_aimed_at_service(*kind, setting));
+                .retain(|kind| self.has_place_in_stack(*kind, setting));
             return kinds;
         }
 
@@ -501,13 +525,14 @@ impl FaultPlan {
 
     /// Returns whether a kind has a place in the stack. A user who names only edges or services
     /// wants no faults elsewhere.
-    fn is_aimed_at_service(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
+    fn has_place_in_stack(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
         let targets = List::items(&self.draw.targets);
-        let is_place =
+        // A target such as `db` or `app->db`, and not `leader` or `kill:db`.
+        let is_plain_place =
             |it: &TargetArg| it.fault.is_none() && !matches!(it.value, TargetChoice::Nodes(_));
-        let is_left_out =
-            targets.iter().any(is_place) && !targets.iter().any(|it| it.applies_to(kind));
-        !is_left_out && self.has_nodes_for(kind, setting)
+        let allows_other_places = !targets.iter().any(is_plain_place);
+        let is_wanted = allows_other_places || targets.iter().any(|it| it.applies_to(kind));
+        is_wanted && self.has_nodes_for(kind, setting)
     }
 
     /// Returns the fitting kinds that the system and this host support. Prints a note about the
@@ -522,9 +547,10 @@ impl FaultPlan {
 
         let mut kinds = self.fitting_kinds(setting);
         kinds.0.retain(|kind| {
-            (sees_packets || !kind.is_on_packets() && !kind.is_on_clients())
-                && !(sees_messages && is_beyond_routers(*kind))
-                && support::check_faults(&system.info, &*adapter, &[*kind]).is_ok()
+            let needs_packets = kind.is_on_packets() || kind.is_on_clients();
+            let is_beyond_network =
+                (needs_packets && !sees_packets) || (sees_messages && is_beyond_routers(*kind));
+            !is_beyond_network && support::check_faults(&system.info, &*adapter, &[*kind]).is_ok()
         });
 
         // In a network namespace, the outer process has already printed the note.
@@ -543,7 +569,9 @@ impl FaultPlan {
     fn has_nodes_for(&self, kind: FaultKind, setting: DrawSetting<'_>) -> bool {
         match self.draw_kinds(&[kind], setting) {
             Err(DrawError::NoTarget { .. } | DrawError::NoPlace { .. }) => false,
-            // In a stack, each service has its own contract, and none of them allows this kind.
+            // The nodes exist, but the contract spares them. In a stack, this means that no service
+            // allows the kind, so it has no place. Any other system has its one contract checked
+            // separately, so only the nodes matter here.
             Err(DrawError::Budget { .. }) => setting.system.info.stack().is_none(),
             _ => true,
         }
@@ -612,7 +640,8 @@ impl FaultPlan {
     }
 }
 
-fn requested_kinds(options: &UserOptions, info: &SystemInfo) -> List<FaultKind> {
+/// Returns the kinds that `--faults` names, or else the system's defaults.
+fn kinds_in_options(options: &UserOptions, info: &SystemInfo) -> List<FaultKind> {
     match &options.faults {
         Some(FaultsArg::These(kinds)) => kinds.clone(),
         Some(FaultsArg::All) => List(all_kinds(info)),

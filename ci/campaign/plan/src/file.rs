@@ -1,5 +1,9 @@
-//! Writes a plan as a campaign file, and reads it back. A run's folder keeps such a file, so that a
-//! replay does not depend on later defaults.
+//! Writes a plan as a campaign file, and reads it back. The file has two forms:
+//!
+//! - The *full* file has every option. A run's folder keeps one, so that a replay does not depend
+//!   on later defaults.
+//! - The *short* file leaves out the defaults. `tribunal shrink` writes one, as a regression test
+//!   for the user to read and to keep.
 //!
 //! A *script* is the steps of one `[[scenario]]`, and a plan's *playlist* is the list of its
 //! scripts.
@@ -71,8 +75,25 @@ impl Plan {
 
     /// Like `to_toml`, for a plan with scripts, but without the options that have their defaults.
     pub fn to_short_toml(&self, folder: &Path) -> anyhow::Result<String> {
+        let defaults = self.write_defaults(folder)?;
+        let mut text = String::new();
+        for line in self.write_options(folder)?.lines() {
+            let key = line.split(" = ").next().unwrap_or_default();
+            let is_default =
+                KEYS_WITH_DEFAULTS.contains(&key) && defaults.lines().any(|it| it == line);
+            if !is_default {
+                text += &format!("{line}\n");
+            }
+        }
+        Ok(text + &self.write_scripts())
+    }
+
+    /// Returns the lines of options that a file with this plan's scripts gets by default.
+    ///
+    /// Defaults depend on the system and the workload. So this resolves a second plan from only the
+    /// main options, and corrects the defaults that scripts would change.
+    fn write_defaults(&self, folder: &Path) -> anyhow::Result<String> {
         let all = self.to_options();
-        // Find the defaults by resolving a plan from only the main options.
         let main = UserOptions {
             workload: all.workload,
             test: all.test,
@@ -90,6 +111,8 @@ impl Plan {
         // `with_names` makes the system's own node names, such as `app-1`, apply within the
         // closure.
         let mut usual = with_names(system.names(), || Plan::for_system(system, &main))?;
+
+        // In a file with scripts, the default kinds of fault are those that the scripts use.
         usual.faults.kinds = List(
             self.faults
                 .playlist
@@ -108,25 +131,18 @@ impl Plan {
         if steps.all(|step| step.fault().is_none_or(|it| it.after.is_none())) {
             defaults += &format!("bursts = {}\n", self.faults.has_bursts);
         }
-
-        let mut text = String::new();
-        for line in self.write_options(folder)?.lines() {
-            let key = line.split(" = ").next().unwrap_or_default();
-            if !KEYS_WITH_DEFAULTS.contains(&key) || defaults.lines().all(|it| it != line) {
-                text += &format!("{line}\n");
-            }
-        }
-        Ok(text + &self.write_scripts())
+        Ok(defaults)
     }
 
     fn write_options(&self, folder: &Path) -> anyhow::Result<String> {
         let mut options = self.to_options();
         // The scripts name all faults and have their own pace, so leave out the schedule and the
-        // options for random faults. `failed` is the share of rounds that failed when `shrink`
-        // measured it.
+        // options for random faults (`draw`). `failed` is the share of rounds that failed when
+        // `shrink` measured it.
         if let Some(playlist) = &self.faults.playlist {
+            let has_fixed_time = !self.time.can_grow;
             options = UserOptions {
-                time: (!self.time.can_grow).then_some(self.time.length),
+                time: has_fixed_time.then_some(self.time.length),
                 schedule: None,
                 paced: None,
                 draw: FaultOptions::default(),
@@ -140,6 +156,7 @@ impl Plan {
         let folder = folder.canonicalize().context("find the run's folder")?;
         options.make_relative(&folder, &working_folder());
         let mut text = toml_fields::write(&options).context("write the campaign as TOML")?;
+        // A campaign file may also replace promises of the system's contract, and its time limits.
         let tables = [
             self.system.wider_contract.lines(),
             self.system.limits.lines(),
@@ -199,6 +216,7 @@ impl Plan {
             draw: faults.draw.clone(),
             all_faults: faults.has_all_kinds.then_some(true),
             bursts: faults.has_bursts.then_some(true),
+            // In a paced run, each fault waits until the system works again.
             paced: self.is_paced().then_some(true),
             // `is_on_demand` is for `tribunal up`. The schedule already has the faults that the
             // user asked for there.

@@ -7,15 +7,18 @@
 //! | [`options`], [`fault_flags`], [`node_counts`], [`target_choice`], [`types`] | [`UserOptions`]: the options that the user gave |
 //! | [`system`], [`load`], [`faults`], [`time`], [`deadlines`], [`checks`], [`series`] | the parts of a plan |
 //! | [`wider_contract`], `limits` | the promises and the time limits that a campaign file adds |
-//! | [`variety`] | the defaults of sizes, pressure and maintenance, and the runs that cannot have them |
+//! | [`variety`] | three extras of a run: large values, a burst of contention, and an operator's commands |
 //! | [`contract`], [`roles`], [`support`] | the promises and abilities of a system; all else is refused |
-//! | [`scenarios`] | the shape of a system for generated scripts, and the scripts of a file |
+//! | [`scenarios`] | the facts about a system that scenarios need, and the scenarios of a campaign file |
 //! | [`schedule`], [`test_plan`] | the random faults of a run or those of a file, and the commands of the user's tests |
 //! | `fault_order` | one fault that the user asks for during a run |
-//! | [`edges`], [`places`] | the connections between several services, and the places of faults |
+//! | [`edges`], [`places`] | the connections between several services, and which services and connections get which faults |
 //! | [`swarm`] | the options that each run of a soak chooses at random |
 //! | [`folder`], `file`, `file_version`, `checkout` | a run's folder, the campaign file in it, and that file's version and paths |
 //! | [`testing`] | plans for tests |
+//!
+//! A *script* is the steps of one scenario, and a `Playlist` is a list of scripts, as in a campaign
+//! file. To *draw* is to choose at random, from the seed.
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 // Windows has no node processes, so code for them is unused there.
@@ -172,15 +175,18 @@ impl Plan {
     pub fn in_series(&self, offset: u64) -> Plan {
         Plan {
             seed: self.seed.wrapping_add(offset) & SEED_MAX,
+            // So far, the series has chosen none of this run's options at random.
             series: SeriesState::InSeries(DrawnParts::default()),
             ..self.clone()
         }
     }
 
     /// Returns this plan with the scripts of `playlist` in place of its faults. With a `time`, the
-    /// scripts repeat until that time is up.
+    /// scripts repeat until that time is up. Without one, the run lasts as long as their rounds do.
     pub fn with_playlist(&self, playlist: Playlist, time: Option<Time>) -> Plan {
-        // The nodes stay prepared for a power loss, because that changes their timing.
+        // The new plan is often meant to reproduce a failure of this one. Nodes that may lose power
+        // have their file calls intercepted, which changes their timing. So keep that kind of
+        // fault, even if no script has it.
         let mut kinds = playlist.kinds();
         if self.faults.may_cut_any_power() && !kinds.contains(&FaultKind::PowerLoss) {
             kinds.push(FaultKind::PowerLoss);
@@ -244,8 +250,9 @@ impl Plan {
         self.load.concurrency >= 2 * u16::from(self.system.client_nodes())
     }
 
-    /// Returns whether a compare-and-set that is refused without an error must have found another
-    /// value.
+    /// Returns whether a compare-and-set that is refused without an error can be checked like a
+    /// read. By default, it says that the register had another value. With `failed-cas = "fail"` in
+    /// the manifest, it says only that nothing was changed.
     pub fn checks_refused_cas(&self) -> bool {
         let declared = self
             .system
@@ -271,9 +278,11 @@ impl Plan {
         // Look for a host placeholder in the commands that the user wrote: the test, and the steps
         // of scripts.
         let steps = self.faults.playlist.iter().flat_map(Playlist::steps);
-        let typed = self.load.test.iter().chain(steps.flat_map(Step::templates));
-        let mut words = typed.flat_map(|word| Template::parse(word));
-        let is_typed = info.shares_ports() && words.any(|word| word.has_host());
-        is_typed || info.manifest().is_some_and(|it| it.says.needs_host_names())
+        let commands = self.load.test.iter().chain(steps.flat_map(Step::templates));
+        let mut words = commands.flat_map(|word| Template::parse(word));
+        // Only the programs that a manifest starts on this host get such names from the run.
+        let has_local_programs = info.programs().next().is_some();
+        let is_used_by_command = has_local_programs && words.any(|word| word.has_host());
+        is_used_by_command || info.manifest().is_some_and(|it| it.says.needs_host_names())
     }
 }

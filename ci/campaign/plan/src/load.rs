@@ -1,4 +1,12 @@
-//! The part of a plan that says what clients do.
+//! Decides what the clients of a run do. `LoadPlan::resolve` takes the user's options, fills in the
+//! defaults for this system and workload, and refuses combinations that cannot work.
+//!
+//! A run can have two kinds of client, alone or together:
+//!
+//! - Tribunal's clients, which send the operations of a workload.
+//! - The user's *tests*: programs that run again and again under faults. They come from the command
+//!   after `--`, from the manifest's table `[test]`, or from a container's image. A run that has
+//!   only tests gets the placeholder workload `TESTS_ONLY`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -41,14 +49,15 @@ const CLIENTS_MIN: u16 = 6;
 
 const DEFAULT_TEST_TIMEOUT: Time = Time(Duration::from_secs(60));
 
-/// The default number of executions at once. A test that was written for a cluster of its own may
-/// disturb a copy of itself. The commands of a *template*, a folder of tests in the form of
-/// Antithesis, are meant to run together.
+/// The default number of tests that run at once. A test that was written for a cluster of its own
+/// may disturb a copy of itself. A *template* is a folder of test commands in the format of the
+/// testing service Antithesis. Its commands are meant to run together.
 const DEFAULT_PARALLEL: u16 = 1;
 const TEMPLATE_PARALLEL: u16 = 3;
 
-/// The first key of ballast, the writes that only make a system large. No workload gets this far,
-/// and a column of 32 bits still holds the keys after it.
+/// The first key of *ballast*: the extra writes of a step such as `await 200000 keys`, which only
+/// make the system's data large. No workload reaches this key, and a database column of 32 bits
+/// still holds the keys after it.
 const FIRST_BALLAST_KEY: i64 = 1 << 30;
 
 /// Mixed into the seed, to give the workload its own stream of random numbers. It spells
@@ -69,10 +78,10 @@ pub struct LoadPlan {
     /// `timeout`.
     pub patience: Time,
     pub timeout: Time,
-    /// True if clients retry. `None` leaves that to
-    /// [`Plan::has_mixed_clients`](crate::Plan::has_mixed_clients).
+    /// True if clients retry. With `None`, either half of them do or none, as
+    /// [`Plan::has_mixed_clients`](crate::Plan::has_mixed_clients) decides.
     pub retry: Option<bool>,
-    /// The time after the heal in which the stale and eventual reads of a model must become right.
+    /// The time after the heal in which reads that may lag behind the writes must become right.
     pub settle: Duration,
 
     pub keys: u16,
@@ -81,9 +90,12 @@ pub struct LoadPlan {
     pub reads: Option<Share>,
     pub zipf: Option<bool>,
 
+    /// The sizes of the values that clients write: small numbers, long texts, or both.
     pub sizes: Sizes,
     /// The length of the burst of contention before the load. Zero if there is none.
     pub pressure: Time,
+    /// True if the commands under the manifest's `[maintenance]`, such as a compaction, run during
+    /// the load.
     pub maintenance: bool,
 
     /// The command after `--`. `test_directory` is the folder in which it runs.
@@ -120,11 +132,13 @@ impl LoadPlan {
         } else {
             DEFAULT_RATE
         };
-        let has_tests = !options.test.is_empty()
+        let names_tests = !options.test.is_empty()
             || test_table(info).is_some_and(has_own_tests)
             || info.has_templates();
 
-        // `is_on_demand` is true under `tribunal up`, which runs no tests itself.
+        // `tribunal up` only keeps a system running. The user brings the clients, so it neither
+        // runs tests nor needs any.
+        let is_up = options.is_on_demand;
         let load = LoadPlan {
             workload,
             unsupported: unsupported_operations(info, workload),
@@ -144,13 +158,12 @@ impl LoadPlan {
             maintenance: variety::choose_maintenance(options, info, workload)?,
             test: options.test.clone(),
             test_directory: choose_test_directory(options),
-            has_tests: has_tests && !options.is_on_demand,
+            has_tests: names_tests && !is_up,
             no_result: options.no_result.clone(),
         };
 
         require_positive("--timeout", load.timeout)?;
-        // Under `tribunal up`, the user brings the clients, so no test is needed.
-        if !options.is_on_demand {
+        if !is_up {
             load.check_tests(info)?;
         }
         check_transaction_flags(options, workload)?;
@@ -163,6 +176,7 @@ impl LoadPlan {
         all.filter(|f| !self.unsupported.contains(f))
     }
 
+    /// Returns the number of clients in the burst of contention, or 0 if the run has no burst.
     pub fn clients_under_pressure(&self) -> u16 {
         if self.pressure.0.is_zero() {
             return 0;
@@ -178,12 +192,13 @@ impl LoadPlan {
         seed: u64,
     ) -> Box<dyn Workload> {
         let keys_from = if system.info.is_remote() {
-            unused_keys()
+            random_first_key()
         } else {
             0
         };
-        // A weaker consistency model is hard to decide unless no register gets the same value
-        // twice.
+        // A model that is weaker than linearizability is hard to check if a register gets the same
+        // value twice.
+        let has_distinct_values = checks.has_weaker_model();
         (self.workload.make)(LoadParams {
             seed: seed ^ WORKLOAD_STREAM,
             nodes: system.client_nodes(),
@@ -197,7 +212,7 @@ impl LoadPlan {
                 has_bulk_writes: self.sizes != Sizes::Small,
             },
             register_reads: self.reads.filter(|_| self.workload.is_register()),
-            has_distinct_values: checks.has_weaker_model(),
+            has_distinct_values,
             unsupported: self.unsupported.clone(),
             keys_from,
         })
@@ -211,11 +226,12 @@ impl LoadPlan {
         number: u64,
         text: Option<&str>,
     ) -> Option<Invocation> {
-        // The calls of a user's protocol show by their types whether they take a text.
-        let takes_texts =
-            self.sizes != Sizes::Small || matches!(self.workload.object, ObjectKind::Custom(_));
+        // A client is known to accept texts if the run has large values, which are texts too. For a
+        // user's protocol, `workload.ballast` decides: it returns `None` if the call takes no text.
+        let is_for_protocol = matches!(self.workload.object, ObjectKind::Custom(_));
+        let may_take_texts = self.sizes != Sizes::Small || is_for_protocol;
         let value = match text {
-            Some(_) if !takes_texts => return None,
+            Some(_) if !may_take_texts => return None,
             Some(text) => text.into(),
             None => 1.into(),
         };
@@ -230,7 +246,11 @@ impl LoadPlan {
         }
     }
 
-    /// Refuses a test without a system for it, its flag without a test, and a run without any client.
+    /// Refuses three mistakes:
+    ///
+    /// 1. a test for a built-in system, to which only Tribunal's clients can talk;
+    /// 2. `--no-result` in a run without tests;
+    /// 3. a run with neither a workload nor tests.
     fn check_tests(&self, info: &SystemInfo) -> anyhow::Result<()> {
         let (name, program) = (&info.name, program::name());
         if !self.test.is_empty() && info.is_built_in() {
@@ -247,7 +267,8 @@ impl LoadPlan {
             );
         }
 
-        // Exempt containers, because `adapter check` takes a Compose file without tests.
+        // Exempt containers, because `tribunal adapter check` accepts a Compose file without tests.
+        // `support::check_use` refuses a run of such a file.
         if let Some(file) = info.file().filter(|_| info.containers.is_none())
             && self.workload.has_only_tests()
             && !self.has_tests
@@ -262,12 +283,16 @@ impl LoadPlan {
     }
 }
 
+/// Returns the workload of `--workload`, or else the default one. Refuses a workload that the
+/// system does not support.
 pub fn choose_workload(
     options: &UserOptions,
     info: &SystemInfo,
 ) -> anyhow::Result<&'static WorkloadInfo> {
-    let has_own_clients = !options.test.is_empty() || options.is_on_demand;
-    let default = if !has_own_clients || info.is_built_in() {
+    // With a test after `--`, or under `tribunal up`, the default is to add no clients of ours. A
+    // built-in system can have no others.
+    let user_brings_clients = !options.test.is_empty() || options.is_on_demand;
+    let default = if !user_brings_clients || info.is_built_in() {
         info.workload
     } else {
         TESTS_ONLY.name
@@ -285,13 +310,14 @@ pub fn choose_workload(
         return Ok(chosen);
     }
 
-    // List the supported workloads, but not the objects of built-in protocols for a third-party
-    // system.
+    // The error lists the supported workloads, with two exceptions. A workload that was written for
+    // one protocol is not offered for a manifest. `TESTS_ONLY` is offered only where it is the
+    // default.
     let is_offered = |workload: &&&WorkloadInfo| {
-        let is_custom = matches!(workload.object, ObjectKind::Custom(_));
-        // The workload that only runs the user's tests is offered only where it is the default.
+        let is_for_protocol = matches!(workload.object, ObjectKind::Custom(_));
+        let is_for_other_system = is_for_protocol && info.file().is_some();
         let lacks_tests = workload.has_only_tests() && info.workload != workload.name;
-        info.supports(workload) && !(is_custom && info.file().is_some()) && !lacks_tests
+        info.supports(workload) && !is_for_other_system && !lacks_tests
     };
     let offered = workloads.iter().filter(is_offered);
     let offered = List(offered.map(|workload| workload.name).collect());
@@ -323,8 +349,9 @@ fn settle_limit(system: &SystemPlan, workload: &WorkloadInfo) -> Duration {
     system.promised_settle().unwrap_or(usual)
 }
 
-/// Returns whether a `[test]` table has tests of its own. A table with `recovery-only` may be meant
-/// only for the command after `--`.
+/// Returns whether a `[test]` table means that the run has tests. Nearly every table does. The
+/// exception names no command and has `recovery-only`, which lets a test fail during a fault. Such
+/// a table may only configure the command that the user passes after `--`.
 fn has_own_tests(table: &TestTable) -> bool {
     !table.recovery_only
         || table.command.is_some()
@@ -332,11 +359,12 @@ fn has_own_tests(table: &TestTable) -> bool {
         || table.finally.is_some()
 }
 
+/// Returns the table `[test]` of the system's manifest.
 pub fn test_table(info: &SystemInfo) -> Option<&TestTable> {
     info.manifest()?.says.test.as_ref()
 }
 
-/// Returns the limits of the executions of tests, unless flags say otherwise. `typed` is the
+/// Returns the limits for the user's tests, from `[test]` or the defaults. `typed` is the
 /// command after `--`.
 pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     let table = test_table(info);
@@ -354,8 +382,7 @@ pub fn test_limits(info: &SystemInfo, typed: &[String]) -> ClientLimits {
     }
 }
 
-/// Returns whether the tests are a folder of commands in the form of Antithesis, and not a single
-/// command.
+/// Returns whether the tests are an Antithesis template, and not a single command.
 pub(crate) fn has_template(info: &SystemInfo, typed: &[String]) -> bool {
     let table = test_table(info);
     let has_folder = table.is_some_and(|it| it.folder.is_some());
@@ -383,7 +410,8 @@ fn unsupported_operations(info: &SystemInfo, workload: &WorkloadInfo) -> Vec<&'s
         None => true,
     };
     let optional = workload.optional.iter().copied();
-    // A system's conventions may also rule out variants of operations that it otherwise has.
+    // A system may also lack one variant of an operation. Maelstrom's nodes have no compare-and-set
+    // from nil.
     let variants = info.conventions.unsupported_operations.iter().copied();
     optional
         .filter(|f| !is_supported(f))
@@ -391,7 +419,8 @@ fn unsupported_operations(info: &SystemInfo, workload: &WorkloadInfo) -> Vec<&'s
         .collect()
 }
 
-/// Refuses the flags that shape transactions if the workload has none.
+/// Refuses the flags that shape transactions if the workload has none. `--reads` also works for
+/// registers.
 fn check_transaction_flags(options: &UserOptions, workload: &WorkloadInfo) -> anyhow::Result<()> {
     let given = first_given([
         ("txn-keys", options.txn_keys.is_some()),
@@ -403,7 +432,7 @@ fn check_transaction_flags(options: &UserOptions, workload: &WorkloadInfo) -> an
     };
 
     let takes_flag =
-        |it: &&WorkloadInfo| it.defaults.txns.is_some() || flag == "reads" && it.is_register();
+        |it: &&WorkloadInfo| it.defaults.txns.is_some() || (flag == "reads" && it.is_register());
     let fitting = WORKLOADS.iter().filter(takes_flag);
     let fitting = List(fitting.map(|it| it.name).collect());
     let other = workload.name;
@@ -412,7 +441,7 @@ fn check_transaction_flags(options: &UserOptions, workload: &WorkloadInfo) -> an
 
 /// Returns a random first key, so that runs against a cluster that keeps its data use different
 /// keys. A key from the clock could repeat if the clock were set back.
-fn unused_keys() -> i64 {
+fn random_first_key() -> i64 {
     // 33 random bits, in steps of 2^20 keys. JSON numbers are exact below 2^53.
     ((random_u64() >> 31) << 20) as i64
 }

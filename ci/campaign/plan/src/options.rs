@@ -1,5 +1,13 @@
-//! The options that the user gave, as flags or in a campaign file. Each has the same name in both.
-//! The comment on each field is its text in `--help` or in the manual.
+//! The options of `tribunal run` and similar commands, as the user gave them: as flags, in a
+//! campaign file, or both. An option has the same name in both places, and a flag overrides the
+//! file.
+//!
+//! Every run also saves its options as a campaign file in its folder, so that `replay` and `shrink`
+//! can repeat it. A few keys exist for that purpose, and users do not set them. Their comments say
+//! "Runs write it".
+//!
+//! The doc comment on each field is its text in `--help` or in the manual. Fields with
+//! `#[arg(skip)]` are not flags.
 
 use std::error::Error;
 use std::num::NonZero;
@@ -25,7 +33,7 @@ use super::file_version::FileVersion;
 use super::limits::CampaignLimits;
 use super::node_counts::NodesArg;
 use super::scenarios::tables::{ScenarioTable, find_idle_key};
-use super::types::{NetKind, SettingArg};
+use super::types::{List, NetKind, SettingArg};
 use super::wider_contract::WiderContract;
 use super::{CONCURRENCY_MAX, SEED_MAX};
 
@@ -40,6 +48,8 @@ pub struct UserOptions {
     /// Compose file, such as `"./mykv"`.
     #[arg(skip)]
     pub system: Option<String>,
+    // A run from CI may be replayed in another clone of the user's repository. Paths below the
+    // recorded root are then looked up below the root of that clone.
     /// The root of the project that `system` and `test-directory` lead into, so that they can be
     /// found in another clone. Runs write it.
     #[arg(skip)]
@@ -59,6 +69,8 @@ pub struct UserOptions {
     /// workload that fits the system]
     #[arg(long, short, value_name = "NAME", help_heading = "Clients")]
     pub workload: Option<String>,
+    // `FaultPlan::resolve` chooses the default: kills, pauses and partitions, plus the kinds that
+    // suit the system.
     /// Faults to inject (see `tribunal list faults`), none, or all that the system and this host
     /// support [default: kill,pause,partition, if there are enough nodes, and held-links for the
     /// walk; between services also lost-answers,client-cut,late-answers; power-loss and clock if
@@ -274,16 +286,18 @@ impl UserOptions {
             options.scenario_file = Some(path.to_owned());
         }
 
-        // A run's own file without a version has the first one, whichever command reads it. So it
-        // means what it did when it was written.
-        if path.ends_with(CAMPAIGN) && folder.join(HISTORY).exists() {
+        // A file without `version` usually has the latest format. But if a run saved it, it is
+        // older than that key, and must keep the meaning that it had then. A history next to it
+        // shows that a run saved it.
+        let is_saved_by_run = path.ends_with(CAMPAIGN) && folder.join(HISTORY).exists();
+        if is_saved_by_run {
             options.version.get_or_insert(FileVersion::First);
         }
         Ok(options)
     }
 
-    /// Reads the options that a run has recorded. A missing option did not exist yet, so the run
-    /// was without that feature.
+    /// Reads the campaign file that a run has saved. If an option is missing there, the run is
+    /// older than that option. Its feature is then turned off, instead of getting today's default.
     pub fn read_recorded(path: &Path) -> anyhow::Result<UserOptions> {
         let mut options = UserOptions::read(path)?;
         if options.system_name.is_none() {
@@ -310,6 +324,8 @@ impl UserOptions {
         }))
     }
 
+    /// Parses a campaign file that lies in `folder`. Reads the text several times, so that each
+    /// mistake is reported with its position.
     fn parse(text: &str, folder: &Path) -> Result<UserOptions, TomlError> {
         let (table, flags) = (toml_fields::parse(text)?, flags());
 
@@ -348,8 +364,9 @@ impl UserOptions {
             });
         }
 
-        // Declare the system's own faults before the rest is parsed, because other keys may name
-        // them.
+        // A manifest can define further kinds of fault, and keys such as `faults` may name them. So
+        // register these names before the rest is parsed. Look for the manifest in two places: at
+        // `system` as it is, and relative to this file's folder.
         let paths = toml_fields::read::<CampaignPaths>(text)?.resolve(folder, &working_folder());
         let system = paths.system.as_ref();
         let beside_file = system.map(|name| folder.join(name));
@@ -360,7 +377,8 @@ impl UserOptions {
                 .chain(beside_file.as_ref().map(AsRef::as_ref)),
         );
 
-        // Errors have no position in flattened fields, so those are read separately first.
+        // Serde loses the position of an error in a flattened field. So read `draw` by itself
+        // first, only for its errors.
         toml_fields::read::<FaultOptions>(text)?;
         let mut options: UserOptions = toml_fields::read(text)?;
         options.check_ranges(&table, &flags)?;
@@ -421,9 +439,11 @@ impl UserOptions {
         Ok(())
     }
 
-    /// Puts these flags over a file's options. Flags that shape random faults also override the
-    /// file's schedule or scripts. `--faults` drops the file's options for other faults.
+    /// Merges these flags with the options of a campaign file. A flag replaces the key of the same
+    /// name, and also drops the keys that would contradict it.
     pub fn override_file(self, mut file: UserOptions) -> UserOptions {
+        // `--faults` and flags such as `--targets` ask for generated faults, in place of the file's
+        // exact ones.
         if self.faults.is_some() || self.draw != FaultOptions::default() {
             file.schedule = None;
             file.scenario.clear();
@@ -432,7 +452,9 @@ impl UserOptions {
             file.scenario.clear();
         }
 
-        // `recovery` and an explicit pace exclude each other.
+        // There are two ways to space random faults: give `fault-interval` and `fault-lasts`, or
+        // let them follow from the cluster's `recovery` time. A flag for one way drops the file's
+        // keys for the other.
         if self.draw.has_intervals() {
             file.draw.recovery = None;
         }
@@ -441,11 +463,15 @@ impl UserOptions {
             file.draw.fault_lasts = None;
         }
 
-        if let Some(FaultsArg::These(faults)) = &self.faults {
-            // The second list has the kinds that a value without a kind applies to.
-            file.draw.remove_unused(&faults.0, &faults.0);
+        // Drop the file's values for kinds that `--faults` leaves out. With `--faults partition`,
+        // `fault-lasts = "2s,kill:1s"` becomes `"2s"`: a value that names no kind is for all chosen
+        // kinds.
+        if let Some(FaultsArg::These(List(kinds))) = &self.faults {
+            let kinds_of_plain_values = kinds;
+            file.draw.remove_unused(kinds, kinds_of_plain_values);
             file.all_faults = None;
         }
+        // A command after `--` runs in the current folder.
         if !self.test.is_empty() {
             file.test_directory = None;
         }

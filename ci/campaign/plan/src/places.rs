@@ -1,6 +1,22 @@
-//! Decides which kinds of fault each service and each edge gets, from `--targets`, from what the
-//! service can do, and from what the start has shown. An *edge* is the connections from one service
-//! to another.
+//! Decides where random faults may go in a system of several services (a `Stack`), and checks the
+//! names in `--targets`.
+//!
+//! A fault hits either the nodes of a service, or an *edge*: the connections from one service to
+//! another. Three things decide which kinds of fault a service or an edge gets:
+//!
+//! 1. The service's description. For example, `damage` needs a list of files.
+//! 2. Observations. Once the system has started, the harness knows which nodes connect to which,
+//!    and which services have files. Before that, edges are guessed from `depends-on`.
+//! 3. `--targets`, whose words are the variants of `TargetChoice`:
+//!
+//! | word | variant | selects |
+//! |---|---|---|
+//! | `leader`, `minority` | `Nodes(part)` | this *part* of each service |
+//! | `db`, `app-1` | `Named(name, None)` | a whole service, or one node |
+//! | `db.leader` | `Named(name, Some(part))` | a part of one service |
+//! | `app->db` | `Edge(edge)` | an edge |
+//!
+//! With a prefix, as in `kill:db.leader`, a word applies to only that kind of fault.
 
 use std::collections::BTreeMap;
 
@@ -21,11 +37,12 @@ use super::types::List;
 pub struct Places<'a> {
     pub stack: &'a Stack,
     pub kinds: &'a [FaultKind],
-    /// The flags that shape the drawing of random faults, such as `--targets`.
+    /// The flags that shape random faults, such as `--targets`.
     pub draw: &'a FaultOptions,
-    /// The facts that the start has shown. `None` before the start.
+    /// The observations from the start of the system. `None` until it has started.
     pub observed: Option<&'a ObservedStart>,
-    /// True if the faults on edges also come between the clients and their services.
+    /// True if faults on connections hit those of the workload's clients, and not only edges.
+    /// `--faults all` sets it.
     pub hits_clients: bool,
     /// True if the user has named no kinds.
     pub is_default: bool,
@@ -34,8 +51,8 @@ pub struct Places<'a> {
 }
 
 impl Places<'_> {
-    /// Returns the faults of a service. `options` are those for `info`, which describes that
-    /// service as a system of its own.
+    /// Narrows `options` to the faults that this service gets. `info` describes the service as if
+    /// it were the whole system, and `options` has the faults that such a system would get.
     pub fn service_options(
         &self,
         service: &StackService,
@@ -49,22 +66,24 @@ impl Places<'_> {
             .retain(|kind| self.can_have(service, info, *kind));
         self.keep_possible_shapes(service, &mut options);
 
-        let mut service = ServiceOptions {
+        let mut placed = ServiceOptions {
             service: service.clone(),
             options,
             only: Default::default(),
             starts_after: edges::needed_at_start(self.stack, service, info),
         };
-        for kind in service.options.faults.clone() {
-            if !self.aim(kind, &mut service) {
-                service.options.faults.retain(|other| *other != kind);
+        for kind in placed.options.faults.clone() {
+            if !self.narrow_to_targets(kind, &mut placed) {
+                placed.options.faults.retain(|other| *other != kind);
             }
         }
-        service
+        placed
     }
 
+    /// Returns whether a kind of fault can hit this service at all.
     fn can_have(&self, service: &StackService, info: &SystemInfo, kind: FaultKind) -> bool {
         let has = |need: Capability| info.capabilities.contains(&need);
+        // The service's container has done its work and exited, as a migration does.
         let has_finished = self
             .observed
             .is_some_and(|it| it.finished.contains(&service.name));
@@ -76,73 +95,91 @@ impl Places<'_> {
         }
 
         match kind {
+            // A kind that the manifest defines, with its commands.
             _ if kind.is_own() => info.has_command_for(kind),
             FaultKind::Damage => info.programs().any(|it| !it.damage.is_empty()),
-            _ if kind.is_on_clients() => service.duty == Duty::Clients && self.is_at_clients(kind),
+            _ if is_on_connections(kind) => {
+                service.duty == Duty::Clients && self.hits_client_connections(kind)
+            }
             FaultKind::Clock => !self.without_clock.contains_key(&service.name),
             _ if kind.is_on_disks() => self.has_use_for_disk(service, kind),
             _ => kind.info().needs.is_none_or(has),
         }
     }
 
-    /// Returns whether a container with test commands is spared a kill or a disk fault. Antithesis
-    /// pauses such a container and cuts it off, but ends it only on request.
+    /// Returns whether a service is exempt from kills and disk faults because its container holds
+    /// the tests. Tribunal can run set-ups that were written for the testing service Antithesis,
+    /// whose images contain test commands. Antithesis pauses and partitions such a container, but
+    /// kills it only on request. The same holds here, unless there is no other service to hit.
     fn is_spared(&self, service: &StackService, info: &SystemInfo, kind: FaultKind) -> bool {
         let container = info.container_of(Some(&service.name));
-        let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
 
-        // `templates` is the image's folder of test commands for Antithesis.
+        // `templates` is the image's folder of test commands.
         (kind.ends_processes() || kind.is_on_disks())
             && container.is_some_and(|it| it.image.templates().is_some())
             && self.stack.lasting_services().count() > 1
-            && !self.targets_of(kind).iter().any(is_named)
+            && !self.has_named_target(kind)
     }
 
     /// Returns whether a disk fault makes sense for a service. A service without files has nothing
-    /// to lose, but a user who names a target may know better, or want to see that.
+    /// to lose, so it is left out in favour of those with files. If no service has been seen with
+    /// files, there is none to favour, and all stay. A user who names a target may know better.
     fn has_use_for_disk(&self, service: &StackService, kind: FaultKind) -> bool {
-        let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
         let with_files = self.observed.map(|it| &it.with_files);
-        with_files.is_none_or(|all| all.is_empty() || all.contains(&service.name))
-            || self.targets_of(kind).iter().any(is_named)
+        with_files.is_none_or(|names| names.is_empty() || names.contains(&service.name))
+            || self.has_named_target(kind)
     }
 
-    /// Returns whether a kind of fault for edges comes between the clients and a service. It does
-    /// if all kinds were requested, or if a target names both this kind and some nodes. It also
-    /// does if there is no edge, because the kind has no other place then.
-    fn is_at_clients(&self, kind: FaultKind) -> bool {
-        let is_asked_for =
+    /// Returns whether `--targets` names any service or node for this kind of fault.
+    fn has_named_target(&self, kind: FaultKind) -> bool {
+        let is_named = |it: &&TargetArg| matches!(it.value, TargetChoice::Named(..));
+        self.targets_of(kind).iter().any(is_named)
+    }
+
+    /// Returns whether a fault on connections hits those of the workload's clients. By default it
+    /// hits only edges. There are three exceptions:
+    ///
+    /// - `hits_clients` is set.
+    /// - A target names this kind together with nodes, as in `lost-answers:app`.
+    /// - The kind has no edge, and so no other place.
+    fn hits_client_connections(&self, kind: FaultKind) -> bool {
+        let names_kind_and_nodes =
             |it: &&TargetArg| it.fault.is_some() && !matches!(it.value, TargetChoice::Edge(_));
         self.hits_clients
-            || self.targets_of(kind).iter().any(is_asked_for)
+            || self.targets_of(kind).iter().any(names_kind_and_nodes)
             || self.edges_of(kind).is_empty()
     }
 
+    /// Keeps the shapes of partitions that work for this service. Drops partitions if none does.
     fn keep_possible_shapes(&self, service: &StackService, options: &mut ScheduleOptions) {
         if options.shapes.is_empty() {
             options.shapes = Shape::DEFAULT.to_vec();
         }
 
         // Some shapes, such as a ring or a bridge, do not split the nodes into two sides. They cut
-        // only links within the service, so they need such links.
+        // only links within the service, so they need such links, unless `--shapes` insists on
+        // them.
         let has_own_links = self.observed.is_none_or(|it| it.has_calls_within(service));
         let is_chosen = self.draw.shapes.is_some();
         options.shapes.retain(|shape| {
-            Role::is_had(shape.role(), &options.roles)
-                && (shape.has_sides() || has_own_links || is_chosen)
+            // To isolate the leader, for example, the service must report one.
+            let has_needed_role = Role::is_had(shape.role(), &options.roles);
+            has_needed_role && (shape.has_sides() || has_own_links || is_chosen)
         });
         if options.shapes.is_empty() {
             options.faults.retain(|kind| *kind != FaultKind::Partition);
         }
     }
 
+    /// Returns the words of `--targets` that apply to this kind of fault.
     fn targets_of(&self, kind: FaultKind) -> Vec<&TargetArg> {
         let all = List::items(&self.draw.targets).iter();
         all.filter(|it| it.applies_to(kind)).collect()
     }
 
-    /// Narrows a kind of fault to the nodes that `--targets` names. Returns whether any are left.
-    fn aim(&self, kind: FaultKind, service: &mut ServiceOptions) -> bool {
+    /// Narrows a kind of fault to the nodes of this service that `--targets` selects. Returns
+    /// whether any are left.
+    fn narrow_to_targets(&self, kind: FaultKind, placed: &mut ServiceOptions) -> bool {
         let targets = self.targets_of(kind);
         if targets.is_empty() {
             return true;
@@ -154,40 +191,46 @@ impl Places<'_> {
         for target in targets {
             match &target.value {
                 TargetChoice::Nodes(part) => parts.push(*part),
-                TargetChoice::Named(name, part) if *name == service.service.name => {
+                TargetChoice::Named(name, part) if *name == placed.service.name => {
                     is_whole |= part.is_none();
                     parts.extend(part);
                 }
                 TargetChoice::Named(name, _) => {
                     let node = self.stack.node(name);
-                    nodes.extend(node.and_then(|node| service.service.position_of(node)));
+                    nodes.extend(node.and_then(|node| placed.service.position_of(node)));
                 }
                 TargetChoice::Edge(_) => {}
             }
         }
-        parts.retain(|part| Role::is_had(part.role(), &service.options.roles));
+        // Drop a part such as `leader` if the service reports no such role.
+        parts.retain(|part| Role::is_had(part.role(), &placed.options.roles));
 
-        if !is_whole && parts.is_empty() && nodes.is_empty() {
-            return false;
+        if is_whole {
+            return true;
         }
-        // Only single nodes were named, so the fault takes one of them at a time.
-        if !is_whole && parts.is_empty() {
-            service.only.insert(kind, nodes);
+        if parts.is_empty() {
+            if nodes.is_empty() {
+                return false;
+            }
+            // Only single nodes were named. The fault may hit only these, one at a time.
+            placed.only.insert(kind, nodes);
             parts.push(Target::One);
         }
-        if !is_whole {
-            self.set_parts(kind, parts, &mut service.options);
-        }
+        self.set_parts(kind, parts, &mut placed.options);
         true
     }
 
+    /// Makes a kind of fault hit only these parts of a service.
     fn set_parts(&self, kind: FaultKind, parts: Vec<Target>, options: &mut ScheduleOptions) {
-        // The kinds in `budget.once` run one command for the whole cluster, and take no targets.
+        // Some faults run one command for the whole cluster, and so take no targets.
+        let takes_targets = !options.budget.once.contains(&kind);
         if kind == FaultKind::Partition {
+            // A partition has shapes instead of targets. Use those that cut off the parts, unless
+            // `--shapes` is given.
             if self.draw.shapes.is_none() {
                 options.shapes = parts.into_iter().filter_map(shape_around).collect();
             }
-        } else if !options.budget.once.contains(&kind) {
+        } else if takes_targets {
             options.targets.insert(kind, parts);
         }
     }
@@ -195,7 +238,7 @@ impl Places<'_> {
     /// Returns the faults of every edge that has any.
     pub fn edge_options(&self) -> Vec<EdgeOptions> {
         let mut all: Vec<EdgeOptions> = Vec::new();
-        for &kind in self.kinds.iter().filter(|kind| kind.is_on_clients()) {
+        for &kind in self.kinds.iter().filter(|kind| is_on_connections(**kind)) {
             for edge in self.edges_of(kind) {
                 match all.iter_mut().find(|it| it.edge == edge.edge) {
                     Some(known) => known.faults.push(kind),
@@ -206,8 +249,9 @@ impl Places<'_> {
         all
     }
 
-    /// Returns the edges that `--targets` names, and the known edges that end at a service that it
-    /// names.
+    /// Returns the edges for a kind of fault. Without `--targets`, these are all *known* edges,
+    /// which were observed or guessed. Otherwise they are the edges that it names, and the known
+    /// edges from or to a service that it names.
     fn edges_of(&self, kind: FaultKind) -> Vec<EdgeOptions> {
         let targets = self.targets_of(kind);
         let named = targets.iter().filter_map(|it| match &it.value {
@@ -262,6 +306,12 @@ impl Places<'_> {
     }
 }
 
+/// Returns whether a kind of fault, such as `lost-answers`, acts on the connections from a caller
+/// to a service. The caller can be a client of the workload, or another service.
+fn is_on_connections(kind: FaultKind) -> bool {
+    kind.is_on_clients()
+}
+
 /// Returns the services whose programs cannot get a wrong clock, each with the reason. This reads
 /// their files, which takes a while.
 pub fn find_services_without_clock(info: &SystemInfo) -> BTreeMap<String, String> {
@@ -290,7 +340,8 @@ pub fn require_any_clock(
     }
 }
 
-/// Reads a target as a service if one has the name of a role, such as `coordinator`.
+/// Resolves an ambiguity in `--targets`. A word such as `coordinator` is parsed as a role. If a
+/// service has that name, the word means the service instead.
 pub fn prefer_services(info: &SystemInfo, mut draw: FaultOptions) -> FaultOptions {
     let is_service = |word: &str| info.stack().is_some_and(|it| it.service(word).is_some());
     for target in draw.targets.iter_mut().flat_map(|all| &mut all.0) {
@@ -318,8 +369,8 @@ pub fn check_names(info: &SystemInfo, draw: &FaultOptions) -> anyhow::Result<()>
         .map_or(Ok(()), |it| refuse_mixed_targets(it, draw))
 }
 
-/// Refuses targets that mix two ways of choosing. A fault takes either some named nodes of a
-/// service, or a part of all its nodes.
+/// Refuses targets such as `db-1,db.leader`. One kind of fault chooses either among named nodes of
+/// a service, or a part of the whole service.
 fn refuse_mixed_targets(stack: &Stack, draw: &FaultOptions) -> anyhow::Result<()> {
     let targets = List::items(&draw.targets);
     for named in targets {
@@ -327,15 +378,17 @@ fn refuse_mixed_targets(stack: &Stack, draw: &FaultOptions) -> anyhow::Result<()
             continue;
         };
         let service = stack.node(name).and_then(|node| stack.service_of(node));
+        // The only node of a service can have the service's name. That word means the whole
+        // service.
         let Some(service) = service.filter(|it| it.name != *name) else {
             continue;
         };
 
-        let is_rival = |other: &&TargetArg| {
+        let conflicts = |other: &&TargetArg| {
             other.value.is_part_of(&service.name)
                 && other.kinds().iter().any(|it| named.applies_to(*it))
         };
-        if let Some(part) = targets.iter().find(is_rival) {
+        if let Some(part) = targets.iter().find(conflicts) {
             refuse!(
                 "--targets {named},{part}: a fault takes either nodes of {} by their names, or a part \
                  of it; give each its own kind, as in kill:{name}",
@@ -376,6 +429,7 @@ fn check_in_stack(target: &TargetChoice, stack: &Stack, info: &SystemInfo) -> Re
             "a target with `->` needs quotes in a shell, as in '{caller}->SERVICE'"
         ));
     }
+    // This fails unless the name is that of a service or node that runs all the time.
     stack.lasting_nodes(name)?;
 
     let Some(part) = part else {

@@ -1,7 +1,20 @@
-//! Provides the schedule of a run: generated from the plan's seed, or read from the plan's file.
+//! Provides the *schedule* of a run, which is a list of faults with their times and targets. Also
+//! decides whether the run follows those times, or waits for the system between faults.
 //!
-//! A `DrawSetting` holds the inputs for random faults: the system, the length of the load, and the
-//! seed.
+//! The faults of a plan have one of these sources. A *script* is the steps of one scenario.
+//!
+//! | source | in `FaultPlan` | the schedule has |
+//! |---|---|---|
+//! | scripts in the campaign file | `playlist` | their faults, from a dry run |
+//! | `--schedule FILE` | `schedule_file` | the faults of that file |
+//! | the user, under `tribunal up` | `is_on_demand` | no faults |
+//! | the seed | `is_drawn()` | random faults |
+//!
+//! With the seed as its source, a run usually plays the built-in scenarios too (`has_scripts()`).
+//! `has_steps()` is true for both kinds of script, the built-in ones and the user's.
+//!
+//! A random schedule may end with a *last fault*, that of the scenario `minority-down`. It keeps a
+//! minority of the nodes down after the workload, and the *survivors* must still serve.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,7 +37,8 @@ use super::roles::KnownRoles;
 use super::scenarios::expects_steady_pace;
 use super::time::LoadTime;
 
-/// The time from which a start is slow: longer than the usual gap between two random faults.
+/// A system is slow if its start takes this long, which is more than the usual gap between two
+/// random faults.
 const SLOW_START: Duration = Duration::from_millis(1500);
 
 /// The usual length of a random fault. Faults are stretched to match a slow start, by at most
@@ -33,8 +47,8 @@ const USUAL_FAULT: Duration = Duration::from_secs(2);
 const STRETCH_MAX: u32 = 4;
 
 impl Plan {
-    /// Returns the faults of the schedule file, or else random faults. For a plan with scripts,
-    /// returns their faults with made-up nodes and times.
+    /// Returns the schedule, as in the table above. The user's scripts choose their nodes and times
+    /// only during the run. Their schedule has made-up ones, and shows which faults to prepare for.
     pub fn load_schedule(&self) -> anyhow::Result<Schedule> {
         with_names(self.system.names(), || self.read_or_draw_schedule())
     }
@@ -53,26 +67,27 @@ impl Plan {
             });
         }
 
-        // Leave half of a long load to the scripts. The random faults get the other half, but at
-        // least the workload's default time and the time that all kinds need. They never get more
-        // than the whole load.
+        // The built-in scenarios get half of a long load, and the random faults the other half. In
+        // a short load, the random faults get more than half, but never more than the whole load.
         let mut setting = self.draw_setting();
         if self.faults.has_scripts() {
-            let half = DrawSetting {
+            let half_or_default = DrawSetting {
                 time: self.load.workload.defaults.time.max(setting.time / 2),
                 ..setting
             };
-            setting.time = setting.time.min(self.faults.time_needed(half));
+            // `time_needed` only ever extends the time, until there is room for every kind of
+            // fault.
+            let with_room = self.faults.time_needed(half_or_default);
+            setting.time = setting.time.min(with_room);
         }
 
         let mut schedule = self.faults.draw_schedule(setting)?;
         self.stretch(&mut schedule.faults);
-        // The last fault keeps a few nodes broken, while the others must serve.
         schedule.last = self.minority_fault().ok();
         Ok(schedule)
     }
 
-    /// Generates the random faults of one round of scenarios, for about this time.
+    /// Generates the faults for one round of the scenario `random`, which lasts about `time`.
     pub fn draw_round(&self, round: u64, time: Duration) -> Vec<ScheduledFault> {
         let setting = DrawSetting {
             time,
@@ -84,77 +99,89 @@ impl Plan {
         faults
     }
 
-    /// Returns the fault of the scenario `minority-down`, or the reason why the run has none.
+    /// Returns the last fault, or the reason why the run has none.
     pub fn minority_fault(&self) -> Result<LastFault, Obstacle> {
         let Some(last) = self.faults.draw_last_fault(&self.system, self.seed) else {
             // Report the most basic obstacle first: the cluster's size, and then its contract.
             let layout = self.layout();
+            // This fails unless some service is a cluster of at least three nodes, the smallest
+            // with a minority.
             layout.clusters(3)?;
             if layout.services.iter().all(|it| !it.promises_failover()) {
                 return Err(Obstacle::Needs("`contract.serves-without`"));
             }
+            // No suitable kind of fault is allowed. Explain that with the example of a pause.
             return Err(layout.obstacle_for(FaultKind::Pause));
         };
-        self.check_survivors_are_judged()?;
+        self.require_checkable_survival()?;
         Ok(last)
     }
 
     /// Returns whether the system promises to serve without any one node of a service, and the run
-    /// can tell.
+    /// can check that promise.
     pub fn promises_failover_of(&self, service: &ServiceLayout) -> bool {
         let can_spare = |node: &Node| self.system.serves_without(&[*node]);
-        service.nodes.iter().all(can_spare) && self.check_survivors_are_judged().is_ok()
+        service.nodes.iter().all(can_spare) && self.require_checkable_survival().is_ok()
     }
 
-    pub(crate) fn check_survivors_are_judged(&self) -> Result<(), Obstacle> {
-        // These workloads have no clients that could tell whether the other nodes serve.
+    /// Fails, with the reason, if this run cannot hold the survivors of a fault to the promise that
+    /// they serve.
+    pub(crate) fn require_checkable_survival(&self) -> Result<(), Obstacle> {
+        // Neither a test of failure detectors nor the user's tests have clients that show whether a
+        // node serves.
         if matches!(self.checks.judge, Judge::Detection | Judge::Tests) {
             return Err(Obstacle::WORKLOAD);
         }
-        // A manifest's contract holds for all its settings, but the settings of a protocol may
-        // change its quorums.
+        // `--set` may change the quorums of a built-in protocol, so its promise is unknown then. A
+        // manifest's contract holds for all its settings.
         if self.system.info.is_built_in() && !self.system.set.is_empty() {
             return Err(Obstacle::Needs("a run without --set"));
         }
         Ok(())
     }
 
-    /// Returns whether the next fault waits until the system works again. That holds for scripts,
-    /// and if the campaign file asks for it. Random faults also wait if nothing says how far apart
-    /// they should be, or if the system starts slowly.
+    /// Returns whether the run is *paced*: each fault waits until the system works again, instead
+    /// of coming at a fixed time. That holds for scripts, with `paced = true` in the campaign file,
+    /// and where fixed times might not suit the system.
     pub fn is_paced(&self) -> bool {
         self.faults.has_steps()
             || self.faults.asks_for_pace
-            || self.has_open_pace()
+            || self.has_random_faults_without_spacing()
             || self.has_slow_pace()
     }
 
-    /// Returns whether the run's campaign file lists scripts. Otherwise the faults' times are
-    /// enough, and the file names a schedule.
+    /// Returns whether the run records its faults as scripts, in the campaign file that it saves.
+    /// Scripts keep the waits of a paced run. For other runs, the saved file names a schedule.
     pub fn is_recorded_as_scripts(&self) -> bool {
         self.faults.schedule_file.is_none() && self.is_paced()
     }
 
-    /// Returns whether random faults follow the system's pace, because nothing else says how far
-    /// apart they should be.
-    fn has_open_pace(&self) -> bool {
-        let is_steady = expects_steady_pace(&self.system.info, self.load.workload, &self.load.test);
-        let has_faults = self.faults.is_drawn() && !self.faults.kinds.0.is_empty();
-        has_faults && !self.has_known_pace() && !is_steady
+    /// Returns whether the run has random faults, and nothing says how far apart they should be.
+    fn has_random_faults_without_spacing(&self) -> bool {
+        // Some workloads, such as that for failure detectors, need faults at fixed times.
+        let needs_fixed_times =
+            expects_steady_pace(&self.system.info, self.load.workload, &self.load.test);
+        let has_random_faults = self.faults.is_drawn() && !self.faults.kinds.0.is_empty();
+        has_random_faults && !self.knows_spacing() && !needs_fixed_times
     }
 
-    /// Returns whether the system has started slowly, and the user has set no pace.
+    /// Returns whether the system has started slowly, and nothing says how far apart its faults
+    /// should be.
     pub(crate) fn has_slow_pace(&self) -> bool {
-        !self.has_known_pace() && self.faults.slowest_start() >= SLOW_START
+        !self.knows_spacing() && self.faults.slowest_start() >= SLOW_START
     }
 
-    /// Returns whether the user has set a pace, or the system is built in and so has known timers.
-    fn has_known_pace(&self) -> bool {
-        let draw = &self.faults.draw;
-        draw.recovery.is_some() || draw.has_intervals() || self.system.info.is_built_in()
+    /// Returns whether the right time between faults is known. Either the user has set it, with
+    /// `--recovery`, `--fault-interval` or `--fault-lasts`, or the system is built in and has known
+    /// timers.
+    fn knows_spacing(&self) -> bool {
+        let flags = &self.faults.draw;
+        flags.recovery.is_some() || flags.has_intervals() || self.system.info.is_built_in()
     }
 
-    /// Lengthens and spreads out the faults for a slow system, which would not notice short ones.
+    /// Lengthens and spreads out the faults for a slow system, which would not notice short ones. A
+    /// start of 6 s, for example, triples all times. Does nothing if `--time` has fixed the length
+    /// of the load.
     fn stretch(&self, faults: &mut [ScheduledFault]) {
         if !self.has_slow_pace() || !self.time.can_grow {
             return;
@@ -195,7 +222,8 @@ impl Plan {
             );
         }
 
-        // A recorded run can always be repeated, even if `shrink` has moved its faults onto one node.
+        // Refuse conflicting faults on one node, except in the schedule that a run has saved. That
+        // run must be repeatable, even if `shrink` has moved its faults onto one node.
         let is_recorded = path.ends_with(SCHEDULE) && path.with_file_name(CAMPAIGN).exists();
         if let Some(overlap) = schedule.find_overlap(self.system.nodes)
             && !is_recorded
@@ -207,16 +235,17 @@ impl Plan {
         }
 
         KnownRoles::of(&self.system.info).check_schedule(path, schedule)?;
-        // A fault on the leader of a service needs that service to report one.
+        // A fault on the leader of a service needs that service to report one. So repeat the check
+        // of roles for each service. `alone` is the plan for a system of only that service.
         for (service, alone) in &self.system.services_alone() {
             let is_on_leader =
                 |it: &&ScheduledFault| it.targets == Targets::LeaderOf(service.name.clone());
             let on_leader = schedule.faults.iter().filter(is_on_leader);
-            let own = Schedule {
+            let of_service = Schedule {
                 faults: on_leader.filter_map(|it| it.within(service)).collect(),
                 ..Schedule::default()
             };
-            KnownRoles::of(&alone.info).check_schedule(path, &own)?;
+            KnownRoles::of(&alone.info).check_schedule(path, &of_service)?;
         }
         if !self.faults.is_beyond_contract {
             self.system.check_contract_scheduled(path, schedule)?;
@@ -230,12 +259,13 @@ impl Plan {
 
     /// Returns the kinds of fault of this plan that may hit a node.
     pub fn kinds_for(&self, node: Node) -> Vec<FaultKind> {
-        let Some(stack) = self.faults.stack_options(self.draw_setting()) else {
+        // Only a system with named services has different faults for different nodes.
+        let Some(by_service) = self.faults.stack_options(self.draw_setting()) else {
             return self.faults.kinds.0.clone();
         };
-        let mut services = stack.services.into_iter();
-        let own = services.find(|it| it.service.nodes().contains(&node));
-        own.map_or_else(Vec::new, |it| it.options.faults)
+        let mut services = by_service.services.into_iter();
+        let of_node = services.find(|it| it.service.nodes().contains(&node));
+        of_node.map_or_else(Vec::new, |it| it.options.faults)
     }
 
     /// Returns the target for the leader among the peers of a node, if they report one.
@@ -269,7 +299,8 @@ impl Plan {
         }
     }
 
-    /// Returns the plan for a system whose start has shown its edges and its pace.
+    /// Revises the plan once the system has started. `observed` says which services connect to
+    /// which, and how long each took to start.
     pub fn with_observed(&self, observed: ObservedStart) -> Plan {
         let faults = self.faults.with_observed(observed, self.draw_setting());
 
@@ -288,7 +319,8 @@ impl Plan {
         }
     }
 
-    /// Returns the edges between services that the start has shown.
+    /// Returns the pairs of services in which one was seen to connect to the other during the
+    /// start.
     pub fn observed_edges(&self) -> Vec<ServiceEdge> {
         let stack = self.system.services();
         let edges = self.faults.observed.iter().flat_map(|it| it.edges(&stack));
@@ -297,6 +329,8 @@ impl Plan {
             .collect()
     }
 
+    /// Returns the inputs for generating random faults: the system, the length of the load, and the
+    /// seed.
     pub(super) fn draw_setting(&self) -> DrawSetting<'_> {
         self.time.draw_setting(&self.system, self.seed)
     }

@@ -1,5 +1,8 @@
-//! The part of a plan that says whether a run is one of a series, such as a soak. A *swarm* is a
-//! series that chooses each run's options at random.
+//! Records whether a run stands alone, or is one of a *series* of runs, such as a soak.
+//!
+//! The verdict depends on this. A single run is unknown if a kind of fault that the user asked for
+//! never took effect. In a series, another run can make up for that. A soak also chooses some
+//! options itself, and a run is not blamed for missing what the user never asked for.
 
 use tribunal_nemesis::{DiskCall, Node};
 
@@ -11,30 +14,34 @@ pub enum SeriesState {
     InSeries(DrawnParts),
 }
 
-/// The parts of a plan that a swarm has chosen at random, and not the user.
+/// The parts of a plan that a soak has chosen, and not the user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrawnParts {
-    /// True if the soak has chosen the kinds of fault. `has_rate` says the same of the rate.
+    /// True if the soak has chosen the kinds of fault.
     pub has_faults: bool,
+    /// True if the soak has chosen the rate of operations.
     pub has_rate: bool,
-    /// True if the soak has written the schedule, to reach a trigger point or to hit it.
+    /// True if the run is *steered*: the soak has written its schedule of faults, to bring about a
+    /// trigger point or to hit it.
     pub is_steered: bool,
     pub watch: FileWatch,
 }
 
-/// The calls on files that a run counts, so that its soak learns their trigger points.
+/// The system calls on the nodes' files that a run counts, so that its soak finds trigger points
+/// among them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FileWatch {
     #[default]
     Off,
     /// All calls but writes, whose interception slows a node down.
     WithoutWrites,
+    /// The same, and also the writes of this one node.
     WithWritesOf(Node),
 }
 
 impl SeriesState {
-    /// Returns whether a swarm has chosen the rate. The clients are not expected to reach such a
-    /// rate.
+    /// Returns whether a soak has chosen the rate. The user did not ask for that rate, and so needs
+    /// no note if the clients stay below it.
     pub fn has_drawn_rate(self) -> bool {
         matches!(self, SeriesState::InSeries(drawn) if drawn.has_rate)
     }
@@ -47,8 +54,8 @@ impl SeriesState {
         matches!(self, SeriesState::InSeries(drawn) if drawn.watch != FileWatch::Off)
     }
 
-    /// Returns the most frequent kind of call that is counted at a node, if any is. All rarer kinds
-    /// are counted too.
+    /// Returns the calls to intercept at a node, as a level. `Sync` covers syncs and rare calls
+    /// such as renames. `Write` covers these and writes. `None` if no call is counted.
     pub fn counted_calls(self, node: Node) -> Option<DiskCall> {
         let SeriesState::InSeries(drawn) = self else {
             return None;
@@ -66,13 +73,19 @@ impl SeriesState {
         }
     }
 
-    /// Returns whether other runs may make up for this one if none of its faults takes effect. A
-    /// run with all the kinds of `--faults all` must have an effect of its own. A swarm gives each
-    /// run only a few of those kinds, so its runs need not.
+    /// Returns whether this run can be valid even if none of its faults takes effect.
+    /// `has_all_faults` is true under `--faults all`.
+    ///
+    /// A run in a series usually can. The exception is a run that really has all kinds of fault.
+    /// Not each of them needs an effect there, but at least one does. If the soak has chosen only a
+    /// few of those kinds for the run, the exception does not apply.
     pub fn can_leave_faults_to_others(self, has_all_faults: bool) -> bool {
         match self {
             SeriesState::Alone => false,
-            SeriesState::InSeries(drawn) => !has_all_faults || drawn.has_faults,
+            SeriesState::InSeries(drawn) => {
+                let has_chosen_kinds = drawn.has_faults;
+                !has_all_faults || has_chosen_kinds
+            }
         }
     }
 }

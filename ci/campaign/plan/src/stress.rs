@@ -1,5 +1,5 @@
-//! Gives the four main built-in protocols, such as Raft, harsher defaults under the usual
-//! scenarios.
+//! Makes a plain `tribunal run raft` harsher than the server's own defaults would. The same goes
+//! for the other *main protocols*: Paxos, Zab and two-phase commit.
 //!
 //! A server's own defaults avoid trouble. In half a minute, it would take no snapshot, hold few
 //! elections, and hardly ever crash between a write and its sync. The user's flags override each of
@@ -13,11 +13,12 @@ use tribunal_terminal::units::Time;
 
 use crate::{Plan, UserOptions};
 
-/// The number of entries between snapshots: about one snapshot a second. After a short absence, a
-/// node still gets entries.
+/// The number of entries between snapshots: about one snapshot a second. With fewer, a node would
+/// need a snapshot after every short absence, and would never catch up from the leader's log.
 const COMPACT_AFTER: u32 = 150;
 
-/// The size at which a journal is replaced. A journal reaches it after a few seconds.
+/// A node appends its state to a file, the *journal*. At this size, it replaces the journal with a
+/// checkpoint. That happens after a few seconds.
 const CHECKPOINT_BYTES: u64 = 16 << 10;
 
 /// The delay of a sync, and its jitter. A kill can arrive within the delay. With the jitter, any
@@ -35,20 +36,23 @@ const HEARTBEAT: Time = Time(Duration::from_millis(25));
 const QUICK_NODES_MAX: u8 = 5;
 
 impl Plan {
-    /// Returns whether half of the clients retry. Only retrying clients can have a command applied
-    /// twice. Only the others record a reported failure at once, and so can show that the command
-    /// took effect after all.
+    /// Returns whether half of the clients retry. Each half can reveal a bug that the other cannot:
+    ///
+    /// - Only a client that retries can have its command applied twice.
+    /// - A node may report that a command failed, and apply it all the same. A client that does not
+    ///   retry records that failure at once, so the history shows the contradiction.
     pub fn has_mixed_clients(&self) -> bool {
-        // `has_steps` covers generated scripts and those of a file, so that a replay gets the same
-        // clients.
+        // `has_steps` is true with the built-in scenarios, and with those of a file. A replay reads
+        // its scenarios from a file, and must get the same clients.
         self.system.info.conventions.is_main_protocol
             && self.faults.has_steps()
             && self.load.workload.is_register()
             && self.load.retry.is_none()
     }
 
-    /// Returns the size at which a journal is replaced, if scripts can crash a node at the file
-    /// calls for that.
+    /// Returns a small size for the journal, or `None` for the server's default. A checkpoint
+    /// creates, renames and deletes files, and a scenario can cut the power at each of these calls.
+    /// So frequent checkpoints are useful only in a run with scenarios and power losses.
     pub fn checkpoint_bytes(&self) -> Option<u64> {
         if self.system.info.conventions.is_main_protocol
             && self.faults.has_steps()
@@ -63,17 +67,17 @@ impl Plan {
     /// scenarios.
     pub(crate) fn with_stress(mut self, options: &UserOptions) -> Plan {
         let system = &mut self.system;
-        if !(system.info.conventions.is_main_protocol
-            && self.faults.is_default
-            && self.faults.has_scripts())
-        {
+        let is_default_run = self.faults.is_default && self.faults.has_scripts();
+        if !system.info.conventions.is_main_protocol || !is_default_run {
             return self;
         }
 
-        // Add the disk faults only if this host can intercept the nodes' syncs, which `lacking`
-        // tests.
-        if FaultKind::PowerLoss.lacking(&[]).is_none() {
+        // `lacking` returns the reason why this host cannot inject a fault. Disk faults do not
+        // depend on the nodes' programs, so it gets none.
+        let can_intercept_syncs = FaultKind::PowerLoss.lacking(&[]).is_none();
+        if can_intercept_syncs {
             self.faults.kinds.0.push(FaultKind::PowerLoss);
+            // Slow disks are for the scenario `quorum-swap`, which needs a leader.
             if system.info.capabilities.contains(&Capability::Leader) {
                 self.faults.kinds.0.push(FaultKind::SlowDisk);
             }
@@ -88,8 +92,8 @@ impl Plan {
             system.disk_jitter = Some(DISK_JITTER);
         }
 
-        // Keep the timers if there is any setting, which may be a time that depends on them, such
-        // as a lease.
+        // Shorten the timers, unless the user has chosen a time that must fit them. Any `--set`
+        // counts too, because it may be such a time, as a lease is.
         let has_own_times = options
             .election_timeout
             .or(options.heartbeat)

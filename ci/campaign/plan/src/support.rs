@@ -1,6 +1,9 @@
 //! Checks a plan before a run starts, and refuses the faults, workloads and options that the system
-//! or this host does not support. A system's *description* is its manifest, and its *stack* is its
-//! named services, if it has any.
+//! or this host does not support. Each error says what to do instead.
+//!
+//! The checks ask two sources. A `SystemInfo` has the facts from the system's manifest, which error
+//! messages call its *description*. The `adapter` is the code that starts the nodes and talks to
+//! them. In both, `stack()` has the named services, if the system has any.
 
 use std::path::Path;
 
@@ -17,7 +20,7 @@ use super::fault_flags::FaultOptions;
 use super::load::LoadPlan;
 use super::types::List;
 
-/// Refuses kinds of fault that cannot be injected. For several kinds, it may advise `--faults`.
+/// Refuses the first of these kinds of fault that cannot be injected.
 pub fn check_faults(
     info: &SystemInfo,
     adapter: &dyn System,
@@ -65,6 +68,7 @@ fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Op
     let Some(stack) = info.stack() else {
         return kind.lacking(&adapter.programs());
     };
+    // Leave out the services that run only once, during the start. No fault hits them.
     let services = stack.lasting_services();
     let obstacles = services.map(|it| info.of_service(it).find_obstacle(kind));
     // Collecting into an `Option` gives `None` as soon as one service has no obstacle.
@@ -76,8 +80,9 @@ fn find_obstacle(kind: FaultKind, info: &SystemInfo, adapter: &dyn System) -> Op
 
 /// Returns the advice that ends the error about a system with no files to damage.
 fn damage_hint(adapter: &dyn System) -> String {
+    let is_on_other_hosts = adapter.is_elsewhere();
     match adapter.described_in() {
-        _ if adapter.is_elsewhere() => ", since they run elsewhere; leave out damage".to_owned(),
+        _ if is_on_other_hosts => ", since they run elsewhere; leave out damage".to_owned(),
         Some(file) => {
             let table = adapter.stack().map_or("[node]", |_| "[service.NAME]");
             let file = file.display();
@@ -87,7 +92,8 @@ fn damage_hint(adapter: &dyn System) -> String {
     }
 }
 
-/// Refuses faults for which the system's description has no command.
+/// Refuses a fault that needs a command which the manifest lacks. Faults on other hosts need one,
+/// and so do a manifest's *own* kinds, which it defines under `[fault.NAME]`.
 fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()> {
     let has = |kind: &FaultKind| info.has_command_for(*kind);
     let Some(kind) = faults.iter().find(|kind| !has(kind)) else {
@@ -95,17 +101,17 @@ fn check_commands(info: &SystemInfo, faults: &[FaultKind]) -> anyhow::Result<()>
     };
 
     let name = &info.name;
-    // List the usual faults first, and then the description's own, without repeats.
+    // List the default kinds first, and then the manifest's own, without repeats.
     let mut own = info.own_faults();
     own.retain(|own| !info.faults.contains(own));
-    let there_is = List([&info.faults[..], &own].concat());
+    let available = List([&info.faults[..], &own].concat());
     let hint = if kind.is_own() {
         String::new()
     } else {
         format!("; to add one, write a pair of commands under [fault.my-{kind}]")
     };
     refuse!(
-        "the description of {name} has no command for the fault {kind}; it has {there_is}{hint}"
+        "the description of {name} has no command for the fault {kind}; it has {available}{hint}"
     )
 }
 
@@ -133,7 +139,8 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
         });
     }
 
-    // A run without any fault would be valid, and would not have tested what the user asked for.
+    // Never suggest `--faults none`. That run would be valid, without testing what the user asked
+    // for.
     let fits = List(faults.iter().copied().filter(|kind| !lacks(kind)).collect());
     remedies.push(if fits.0.is_empty() {
         "choose another fault".to_owned()
@@ -149,6 +156,7 @@ fn check_capabilities(adapter: &dyn System, faults: &[FaultKind]) -> anyhow::Res
 /// Refuses a run of containers in which nothing would use them. `LoadPlan::check_tests` has already
 /// refused any other system without clients.
 pub fn check_use(plan: &Plan) -> anyhow::Result<()> {
+    // Under `tribunal up`, faults come on demand, and the user brings the clients.
     if plan.has_clients() || plan.faults.is_on_demand {
         return Ok(());
     }
@@ -174,6 +182,8 @@ pub fn check_load(info: &SystemInfo, load: &LoadPlan) -> anyhow::Result<()> {
         refuse!("{name} does not support the workload {asked}; try --workload {usual}");
     }
 
+    // In the workload `local-reads`, each response has a position in the log, against which the
+    // reads are checked. A retry would return the position of the first attempt.
     if load.retry == Some(true) && workload.needs == Some(Capability::LocalReads) {
         refuse!(
             "--retry does not work with the workload {asked}: a repeated command returns the position \
@@ -215,6 +225,7 @@ pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Resu
         );
     }
 
+    // The first file operation that a fault waits for, in words.
     let Some(call) = schedule
         .awaited_actions()
         .next()
@@ -239,30 +250,37 @@ pub fn check_syscalls(adapter: &dyn System, schedule: &Schedule) -> anyhow::Resu
     Ok(())
 }
 
-/// Refuses a crash at a message or record that the system does not have.
+/// Refuses a `crash-at` fault that waits for something which the system never does.
+///
+/// That fault crashes a node just after an *output*. For example, `send:vote-reply` is the sending
+/// of a message, and `persist:append` is the write of a record to disk. The name after the colon
+/// must be one of the system's messages or records. `flags` has such outputs from `--crash-after`.
 pub fn check_crashes(
     adapter: &dyn System,
-    draw: &FaultOptions,
+    flags: &FaultOptions,
     schedule: &Schedule,
 ) -> anyhow::Result<()> {
     let kinds = adapter.crash_kinds();
-    let choices = List::items(&draw.crash_after).iter();
+    let choices = List::items(&flags.crash_after).iter();
     let asked = choices.map(|choice| &choice.output);
     let scheduled = schedule.faults.iter();
     let scheduled = scheduled.filter_map(|fault| fault.crash.as_ref());
 
-    // Check the crash points from the options and those in the schedule.
     for output in asked.chain(scheduled.map(|place| &place.after)) {
-        let (Some(carrier), Some(of)) = (output.after.is_a(), &output.of) else {
+        // The word before the colon says whether the name is that of a message or a record. Skip
+        // outputs without a name.
+        let (Some(message_or_record), Some(wanted)) = (output.after.is_a(), &output.of) else {
             continue;
         };
-        let known = match carrier {
+        let known = match message_or_record {
             Carrier::Message => &kinds.messages,
             Carrier::Record => &kinds.records,
         };
-        if !known.contains(of) {
+        if !known.contains(wanted) {
             let (name, known) = (adapter.name(), List(known.clone()));
-            refuse!("{name} has no {carrier} `{of}` to crash after; there are: {known}");
+            refuse!(
+                "{name} has no {message_or_record} `{wanted}` to crash after; there are: {known}"
+            );
         }
     }
     Ok(())

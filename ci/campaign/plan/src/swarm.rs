@@ -1,12 +1,21 @@
-//! Varies the runs of a soak. Each run chooses its workload, faults, load and settings from its
-//! seed, unless the user has fixed them.
+//! Makes the plans for the runs of `tribunal soak`. Each run gets another workload, other kinds of
+//! fault, another load and other settings, except where a flag has fixed them.
 //!
-//! The *usual* plan is the one that the user's options give without any such choice. A *steered*
-//! run has a schedule that the soak supplies. A *ladder* is a series of steered runs that keep one
-//! node away for ever longer, until it does something new on its return.
+//! This is swarm testing: a run with only a few kinds of fault has many of each, and no other kind
+//! hides their effects (Groce et al., "Swarm testing", ISSTA 2012, section 2).
 //!
-//! A run with a few kinds of fault has many of each, and no other kind hides their effects (Groce
-//! et al., "Swarm testing", ISSTA 2012, section 2).
+//! All plans are variations of the *usual* plan, which `tribunal run` would make from the same
+//! options. The soak asks for three sorts:
+//!
+//! - `opening` gives the usual plan itself, for the first run.
+//! - `draw` gives a *random* run. Workloads and kinds of fault take turns, so that a short soak
+//!   covers many of them. The seed chooses the rest.
+//! - `steer` gives a *steered* run, for which the soak has written the schedule of faults itself.
+//!   Such a run has the heaviest load, so that a node which is away falls far behind and needs a
+//!   snapshot.
+//!
+//! A *ladder* is a few steered runs that keep one node away for longer and longer. They share a
+//! workload, sizes and settings, which `choose_load` picks.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -49,14 +58,14 @@ const MAIN_KINDS: [FaultKind; 6] = [
 /// The weight of a main kind when further kinds are added at random. Most other kinds weigh 1.
 const MAIN_WEIGHT: u32 = 5;
 
-/// The number of runs after which all main kinds have had their turn.
-const MAIN_ROUND: usize = 3;
+/// The number of runs within which all main kinds get their turn.
+const RUNS_PER_MAIN_CYCLE: usize = 3;
 
 /// The workloads whose histories show the order of all writes. They come before the others.
-const KEEN_WORKLOADS: [&str; 3] = ["list-append", "register", "log"];
+const REVEALING_WORKLOADS: [&str; 3] = ["list-append", "register", "log"];
 
 /// The workloads whose responses show little of the data. They come last.
-const DULL_WORKLOADS: [&str; 3] = ["unique-ids", "lock", "echo"];
+const SHALLOW_WORKLOADS: [&str; 3] = ["unique-ids", "lock", "echo"];
 
 /// Pairs of faults in which the first kind brings the second into the run. The effect of the first
 /// may stay hidden until the second comes: a failed sync loses data only at a power loss, and a
@@ -77,8 +86,8 @@ const RATES: [f64; 4] = [DEFAULT_RATE, DEFAULT_RATE, 2_000.0, 10_000.0];
 /// The factors by which a run may multiply the usual number of clients.
 const CLIENT_FACTORS: [u16; 4] = [1, 1, 3, 6];
 
-/// The number of operations per key in runs that replace their keys early. Transactions can race
-/// for the creation of a key only once.
+/// The number of operations per key in runs that replace their keys early. Transactions can race to
+/// create a key only while it is new, so more keys mean more such races.
 const FEW_OPS_PER_KEY: u32 = 20;
 const OPS_PER_KEY: [u32; 2] = [DEFAULT_OPS_PER_KEY, FEW_OPS_PER_KEY];
 
@@ -87,8 +96,9 @@ const OPS_PER_KEY: [u32; 2] = [DEFAULT_OPS_PER_KEY, FEW_OPS_PER_KEY];
 const FULL_RATE: f64 = 10_000.0;
 const FULL_CLIENT_FACTOR: u16 = 6;
 
-/// The sizes of values that successive ladders use. Mixed values come first: a load writes almost
-/// as many of them as of small values, and they also reach the thresholds that count bytes.
+/// The sizes of values that successive ladders use. A system may take a snapshot after so many
+/// entries, or after so many bytes. Mixed values come first, because they serve both: a load writes
+/// almost as many of them as of small values, and far more bytes.
 const LADDER_SIZES: [Sizes; 4] = [Sizes::Mixed, Sizes::Large, Sizes::Mixed, Sizes::Small];
 
 /// One in this many ladders chooses its settings in the same way as a random run.
@@ -123,7 +133,7 @@ pub struct DrawnPlan {
     pub choices: Vec<Choice>,
 }
 
-/// The strength of a load. A flag overrides the field that it corresponds to.
+/// The choices that make a load light or heavy. Each applies only if the user has not set its flag.
 struct LoadShape {
     sizes: Sizes,
     client_factor: u16,
@@ -136,9 +146,10 @@ impl Swarm {
     /// Finds the options that can vary. `usual` is the plan that `options` resolve to, with its
     /// network chosen.
     pub fn new(options: UserOptions, usual: Plan) -> anyhow::Result<Swarm> {
-        // `options.draw` has the flags that tune random faults, such as `--targets`. They apply to
-        // all the usual kinds, so with such flags every run keeps them all.
-        let draws_faults = match options.faults {
+        // The kinds of fault vary under `--faults all`, and not if `--faults` lists them. Without
+        // that flag, they vary unless a flag such as `--targets` (in `options.draw`) was written
+        // for the default kinds.
+        let may_vary_kinds = match options.faults {
             Some(FaultsArg::All) => true,
             Some(FaultsArg::These(_)) => false,
             None => options.draw == FaultOptions::default(),
@@ -151,7 +162,8 @@ impl Swarm {
             usual,
         };
 
-        if draws_faults && swarm.usual.faults.is_drawn() && swarm.usual.faults.kinds.0.len() > 1 {
+        if may_vary_kinds && generates_faults(&swarm.usual) && swarm.usual.faults.kinds.0.len() > 1
+        {
             swarm.faults = swarm.usual.faults.kinds.0.clone();
         }
         // A test command after `--` takes the place of a workload.
@@ -163,6 +175,7 @@ impl Swarm {
         Ok(swarm)
     }
 
+    /// Returns whether the kinds of fault vary from run to run.
     pub fn draws_faults(&self) -> bool {
         !self.faults.is_empty()
     }
@@ -185,18 +198,19 @@ impl Swarm {
 
     /// Returns whether the user has left the targets and times of faults to the soak.
     pub fn can_steer(&self) -> bool {
-        self.usual.faults.is_drawn() && self.options.draw == FaultOptions::default()
+        generates_faults(&self.usual) && self.options.draw == FaultOptions::default()
     }
 
     /// Returns the plan that opens a soak: the same that `tribunal run` would make with this seed.
     pub fn opening(&self, seed: u64) -> DrawnPlan {
-        // Mark the run as one of a series. The offset 0 keeps its seed.
+        // Mark the run as one of several. The argument would be added to its seed.
         let plan = self.usual_with(seed).in_series(0);
         let choices = self.list_workload_and_faults(&plan);
         DrawnPlan { plan, choices }
     }
 
-    /// Generates a random run. `turn` is its position among the random runs of all shards, from 0.
+    /// Generates a random run. `turn` is its position among the soak's random runs, from 0. With
+    /// `--shard`, that counts the runs on all hosts.
     pub fn draw(&self, seed: u64, turn: usize) -> DrawnPlan {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ STREAM);
         let faults = self.draw_faults(turn, &mut rng);
@@ -214,8 +228,9 @@ impl Swarm {
             ops_per_key: pick(&OPS_PER_KEY, &mut rng),
         };
 
-        // Files that are no longer written exist only after much data, and damage matters most there.
-        // More clients would store less: with large values, their requests time out in the queues.
+        // Damage matters most in old files that are no longer written, and these exist only after
+        // much data. So write large values for a long time. Keep the usual number of clients: more
+        // would store less, because their large requests would time out in the queues.
         if plan.faults.kinds.0.contains(&FaultKind::Damage) && self.draws_faults() {
             shape.sizes = Sizes::Large;
             shape.client_factor = 1;
@@ -224,9 +239,17 @@ impl Swarm {
         self.complete(plan, &settings, &shape)
     }
 
-    /// Chooses the load for a series of long outages. `ladder` is the number of the series, from 0.
-    /// The first series have the usual workload, and give every setting under `[vary]` a value
-    /// other than its usual one.
+    /// Chooses the workload, sizes and settings of the ladder with this number, from 0:
+    ///
+    /// ```text
+    /// ladder     0       1       2       3       4       5
+    /// workload   first   first   second  first   third   first
+    /// sizes      mixed   large   mixed   small   mixed   large
+    /// settings   changed changed random  changed changed random
+    /// ```
+    ///
+    /// The first workload is the usual one. "Changed" gives every setting under `[vary]` another
+    /// value than its usual one. "Random" may also choose the usual value.
     pub fn choose_load(&self, seed: u64, ladder: usize) -> LoadChoice {
         let mut rng = ChaCha8Rng::seed_from_u64(seed ^ SETTINGS_STREAM);
         let settings = if (ladder + 1).is_multiple_of(DRAWN_SETTINGS_PERIOD) {
@@ -249,8 +272,8 @@ impl Swarm {
         }
     }
 
-    /// Returns the plan that runs this schedule under full load. Flags and the current manifest
-    /// override `choice`.
+    /// Returns the plan of a steered run with this schedule, whose load lasts for `length`.
+    /// `choice` may come from an earlier soak, so the current flags and manifest override it.
     pub fn steer(
         &self,
         seed: u64,
@@ -266,9 +289,10 @@ impl Swarm {
         let mut plan =
             self.resolve(workload, self.usual.faults.kinds.0.clone(), &settings, seed)?;
         plan.faults.kinds = List(schedule.kinds());
-        // Bursts let clients ignore their rate while a fault waits. This run has the highest rate
-        // anyway.
+        // Clients need no bursts above their rate, because this run has the highest rate anyway.
         plan.faults.has_bursts = false;
+        // The caller passes the schedule to the run, which saves it under this name. The plan only
+        // has the name, so that it generates no faults.
         plan.faults.schedule_file = Some(PathBuf::from(SCHEDULE));
         if plan.time.can_grow {
             plan.time.length = Time(length);
@@ -276,8 +300,9 @@ impl Swarm {
         if plan.load.workload.is_register() {
             plan.load.reads.get_or_insert(FULL_LOAD_READS);
         }
-        // Under full load, slow responses are normal. A new client takes over from one that has
-        // waited for `patience`, and more clients would only lengthen the queues.
+        // When an operation has been open for `patience`, a new client joins. Under full load, slow
+        // responses are normal, and more clients would only lengthen the queues. If `patience`
+        // equals the timeout, the old client has given up by the time that the new one comes.
         if self.options.patience.is_none() {
             plan.load.patience = plan.load.timeout;
         }
@@ -292,6 +317,8 @@ impl Swarm {
         Ok(self.complete(plan, &settings, &shape))
     }
 
+    /// Returns a plan's workload and kinds of fault as choices for the soak's summary, as far as
+    /// they vary.
     pub fn list_workload_and_faults(&self, plan: &Plan) -> Vec<Choice> {
         let mut choices = Vec::new();
         if !self.workloads.is_empty() {
@@ -313,7 +340,8 @@ impl Swarm {
         let applied = settings.iter().filter(|it| plan.system.set.contains(it));
         choices.extend(applied.map(|it| DrawnOption::Settings.with(it)));
 
-        let is_steered = self.usual.faults.is_drawn() && !plan.faults.is_drawn();
+        // Only `steer` replaces generated faults with a schedule.
+        let is_steered = generates_faults(&self.usual) && !generates_faults(&plan);
         plan.series = SeriesState::InSeries(DrawnParts {
             has_faults: self.draws_faults() || is_steered,
             has_rate: choices.iter().any(|it| it.option == DrawnOption::Rate),
@@ -337,22 +365,32 @@ impl Swarm {
         self.workloads
             .shuffle(&mut ChaCha8Rng::seed_from_u64(self.usual.seed ^ STREAM));
         self.workloads.sort_by_key(|name| {
-            // `false` sorts first: the usual workload, then the keen ones, and the dull ones last.
-            let is_keen = KEEN_WORKLOADS.contains(name);
-            (*name != usual, !is_keen, DULL_WORKLOADS.contains(name))
+            // `false` sorts first: the usual workload, then the revealing ones, and the shallow
+            // ones last.
+            let is_revealing = REVEALING_WORKLOADS.contains(name);
+            (
+                *name != usual,
+                !is_revealing,
+                SHALLOW_WORKLOADS.contains(name),
+            )
         });
     }
 
-    /// Returns the workload of a turn. Every second pass through the list skips `DULL_WORKLOADS`.
+    /// Returns the workload of a turn. Every second pass through the list skips
+    /// `SHALLOW_WORKLOADS`.
     fn workload_in(&self, turn: usize) -> &'static str {
         let all = self.workloads.iter();
-        let better = all.clone().filter(|name| !DULL_WORKLOADS.contains(name));
-        let rounds = Vec::from_iter(all.chain(better).copied());
-        in_turn(&rounds, turn).unwrap_or(self.usual.load.workload.name)
+        let better = all.clone().filter(|name| !SHALLOW_WORKLOADS.contains(name));
+        let two_passes = Vec::from_iter(all.chain(better).copied());
+        in_turn(&two_passes, turn).unwrap_or(self.usual.load.workload.name)
     }
 
-    /// Chooses the kinds of fault for a turn. The main kinds take turns, and so do the others, so
-    /// that a short soak covers many kinds.
+    /// Chooses the kinds of fault for a random run:
+    ///
+    /// 1. the next one or two of `MAIN_KINDS`;
+    /// 2. the next one of the other kinds;
+    /// 3. further kinds at random, up to `KINDS_MAX`;
+    /// 4. the `COMPANIONS` of all these.
     fn draw_faults(&self, turn: usize, rng: &mut ChaCha8Rng) -> Vec<FaultKind> {
         let mut faults = self.usual.faults.kinds.0.clone();
         if !self.draws_faults() {
@@ -360,7 +398,7 @@ impl Swarm {
         }
 
         let main = Vec::from_iter(MAIN_KINDS.into_iter().filter(|it| faults.contains(it)));
-        let per_run = main.len().div_ceil(MAIN_ROUND);
+        let per_run = main.len().div_ceil(RUNS_PER_MAIN_CYCLE);
         let main_turns = turn * per_run..(turn + 1) * per_run;
         let mut drawn = Vec::from_iter(main_turns.filter_map(|turn| in_turn(&main, turn)));
         if turn == 0 {
@@ -374,8 +412,8 @@ impl Swarm {
         drawn.extend(in_turn(&others, first + turn));
 
         let weigh = |kind: &FaultKind| {
-            // Among several services, faults on clients also hit the connections between the
-            // services.
+            // Among several services, a fault on clients' connections also hits those between the
+            // services. It then weighs as much as a main kind.
             let is_between_services = kind.is_on_clients() && self.usual.system.info.is_composed();
             if MAIN_KINDS.contains(kind) || is_between_services {
                 MAIN_WEIGHT
@@ -413,11 +451,12 @@ impl Swarm {
         let (sizes, factor, rate) = (shape.sizes, shape.client_factor, shape.rate);
         let mut choices = Vec::new();
 
-        // Only a run that has large values by default may have larger ones.
+        // If the default is small values, the client or the workload takes no others.
         if self.options.sizes.is_none() && plan.load.sizes != Sizes::Small {
             plan.load.sizes = sizes;
             choices.push(DrawnOption::Sizes.with(sizes));
         }
+        // Some loads must stay as they are, such as that of a remote cluster with other users.
         if !variety::can_raise_load(&plan.system.info, plan.load.workload) {
             return choices;
         }
@@ -427,8 +466,9 @@ impl Swarm {
             choices.push(DrawnOption::OpsPerKey.with(shape.ops_per_key));
         }
 
-        // Under faults, many operations of unknown outcome on one key are too hard to check. So the
-        // keys grow with the clients, although more slowly, unless each has only a few operations.
+        // Under faults, many clients on one key leave many operations of unknown outcome, which are
+        // too hard to check. So the keys grow too, by half the factor. That is not needed if each
+        // key is replaced after a few operations.
         if self.options.concurrency.is_none() && self.options.keys.is_none() {
             plan.load.concurrency *= factor;
             if plan.load.ops_per_key > FEW_OPS_PER_KEY {
@@ -465,8 +505,10 @@ impl Swarm {
         }
 
         let mut draw = self.options.draw.clone();
-        // The second list has the kinds that a value without a kind applies to.
-        draw.remove_unused(&faults, &faults);
+        // Drop the values for kinds that this run lacks. Without kills, `--fault-lasts 2s,kill:1s`
+        // becomes `2s`: a value that names no kind is for all kinds of the run.
+        let kinds_of_plain_values = &faults;
+        draw.remove_unused(&faults, kinds_of_plain_values);
         let mut plan = Plan::resolve(&UserOptions {
             workload: Some(workload.to_owned()),
             faults: Some(FaultsArg::These(List(faults))),
@@ -481,6 +523,7 @@ impl Swarm {
         })?;
         plan.system.bug.clone_from(&usual.system.bug);
         plan.faults.is_default = usual.faults.is_default;
+        // Generate the schedule only to see that the faults fit.
         plan.load_schedule()?;
         Ok(plan)
     }
@@ -517,14 +560,16 @@ impl Swarm {
     fn find_workloads(&self) -> anyhow::Result<Vec<&'static str>> {
         let (usual, info) = (&self.usual, &self.usual.system.info);
         let mut workloads = info.workloads();
-        // A workload of one of this program's protocols does not fit a manifest. They only share
-        // the names of some operations.
-        let is_foreign = |it: &WorkloadInfo| {
+        // A built-in protocol can have a workload that was written only for it. A manifest may seem
+        // to support that workload, because its operations happen to have the same names.
+        let is_for_other_system = |it: &WorkloadInfo| {
             matches!(it.object, ObjectKind::Custom(_)) && info.manifest().is_some()
         };
-        workloads.retain(|it| info.supports(it) && !is_foreign(it) && !it.has_only_tests());
+        workloads
+            .retain(|it| info.supports(it) && !is_for_other_system(it) && !it.has_only_tests());
 
-        // A list in the manifest decides. Without one, only a known client gets other workloads.
+        // Use the manifest's list `client.workloads` if it has one. Without it, other workloads are
+        // safe only with a client that Tribunal knows, and on nodes that have no other users.
         match info
             .manifest()
             .filter(|it| !it.says.client.workloads.is_empty())
@@ -541,7 +586,7 @@ impl Swarm {
                 workloads.retain(|it| listed.iter().any(|name| name == it.name));
             }
             None if self.knows_client() && !info.is_remote() => {
-                workloads.retain(|it| self.is_promised(it))
+                workloads.retain(|it| self.may_add_workload(it))
             }
             None => return Ok(Vec::new()),
         }
@@ -559,37 +604,50 @@ impl Swarm {
         })
     }
 
-    /// Returns whether the client comes with this program. The operations of any other client do
-    /// not identify its workloads: `add` may be for a set or a counter, and `txn` may know only
-    /// `append`.
+    /// Returns whether Tribunal knows which workloads the system's client can run. It does for its
+    /// own clients. The operations of any other client do not identify its workloads: `add` may be
+    /// for a set or a counter, and `txn` may know only `append`.
     fn knows_client(&self) -> bool {
         let info = &self.usual.system.info;
-        let is_ours = match info.manifest() {
+        let is_built_in_client = match info.manifest() {
+            // A key such as `speaks = "etcd"` selects a built-in client.
             Some(manifest) => manifest.says.client.speaks.is_some(),
+            // Exclude a protocol that the user's program has added.
             None => !registered::is_own(&info.name),
         };
-        is_ours && info.own_workloads.is_empty() && !info.conventions.has_fixed_load
+        // A manifest that defines workloads is meant for those, and a Maelstrom node is written for
+        // one workload.
+        let is_for_maelstrom = info.conventions.has_fixed_load;
+        is_built_in_client && info.own_workloads.is_empty() && !is_for_maelstrom
     }
 
-    /// Returns whether a workload can reach a verdict, and demands no more than the system appears
-    /// to promise, going by its usual workload.
-    fn is_promised(&self, workload: &WorkloadInfo) -> bool {
+    /// Returns whether the soak may add a workload that the user has not asked for. The workload
+    /// must be able to reach a verdict, and demand no more than the system appears to promise.
+    fn may_add_workload(&self, workload: &WorkloadInfo) -> bool {
         if workload.name == self.usual.load.workload.name {
             return true;
         }
-        // Below snapshot isolation, only lists show the order of their writes.
-        let is_weak = matches!(
+        // If the usual workload is checked below snapshot isolation, add no other. At such a level,
+        // only the workloads on lists show the order of their writes.
+        let system_promises_little = matches!(
             self.usual.checks.judge,
             Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::SnapshotIsolation
         );
-        // Such a workload only repeats the usual one with a weaker checker.
-        let is_repetition = matches!(
+        // A workload that is checked below serializability would only repeat the usual one, with a
+        // weaker checker.
+        let has_weaker_checker = matches!(
             workload.judge,
             Judge::History(Checker::Level(level)) if level.guarantee < Guarantee::Serializable
         );
         // Also leave out workloads whose replicas may differ for a while, such as `g-set`.
-        !is_weak && !is_repetition && !workload.is_converging()
+        !system_promises_little && !has_weaker_checker && !workload.is_converging()
     }
+}
+
+/// Returns whether a plan's faults come from its seed, and not from a schedule or the user's
+/// scenarios.
+fn generates_faults(plan: &Plan) -> bool {
+    plan.faults.is_drawn()
 }
 
 /// Returns the value for a turn, cycling through `values`, or `None` if there are none.

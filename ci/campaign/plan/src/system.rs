@@ -1,4 +1,8 @@
-//! The part of a plan that says which system runs, and with which nodes.
+//! Decides which system a run tests, and with which nodes. `SystemPlan::resolve` looks the system
+//! up, applies options such as `--nodes` and `--set`, and refuses those that it cannot have.
+//!
+//! A system is either built into this program, or described by a manifest. A manifest can have
+//! several named services, which are then its *stack*.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -30,9 +34,13 @@ pub struct SystemPlan {
     /// The number of nodes that run all the time, in all services together.
     pub nodes: u8,
     pub net: NetKind,
+    /// The settings from `--set`.
     pub set: Vec<SettingArg>,
+    /// The services of a Compose file that `--without` leaves out.
     pub without: Vec<String>,
-    /// The campaign file's additions to the contract. The contract in `info` includes them already.
+    /// The campaign file's additions to the contract. Without a stack, the contract in `info`
+    /// includes them already. In a stack, each service has its own contract, to which
+    /// `services_alone` adds them.
     pub wider_contract: WiderContract,
     /// The campaign file's limits. The manifest in `info` includes them already.
     pub limits: CampaignLimits,
@@ -43,6 +51,7 @@ pub struct SystemPlan {
     pub disk_delay: Option<Time>,
     pub disk_jitter: Option<Time>,
     pub compact_after: Option<u32>,
+    /// True if each node records a *trace*: every step of its state machine.
     pub trace: bool,
 }
 
@@ -69,7 +78,6 @@ impl SystemPlan {
         let limits = options.limits.clone().unwrap_or_default();
         let (mut info, nodes) = choose_nodes(options.nodes.as_ref(), limits.apply_to(info)?)?;
         let wider_contract = options.contract.clone().unwrap_or_default();
-        // With named services (a stack), `services_alone` widens the contract of each.
         if info.stack().is_none() {
             wider_contract.apply_to(&mut info.contract);
         }
@@ -173,8 +181,9 @@ impl SystemPlan {
         }
     }
 
-    /// Returns the time that a node in doubt needs to ask all other nodes, and to ask again: two
-    /// election timeouts.
+    /// Returns the time after which a participant of two-phase commit counts as blocked. A
+    /// participant that has voted yes, and does not know the outcome, asks the other nodes for it.
+    /// Two election timeouts are enough to ask all of them twice.
     pub fn blocked_after(&self) -> Duration {
         2 * self.tuning().spans().election
     }
@@ -190,9 +199,10 @@ impl SystemPlan {
     pub fn print_bug_hint(&self) -> anyhow::Result<()> {
         if let Some(name) = &self.bug {
             let bug = self.info.bug(name)?;
-            // The first `run` is the command to suggest. The second names the entry in the bug's
-            // list of ways to reveal it.
-            lookup::print_bug_hint("run", &self.source, bug, "run", bug.run_args);
+            // A bug lists the means that can find it, such as simulations and runs. Suggest the
+            // command `run` if runs are among them.
+            let (command, found_by) = ("run", "run");
+            lookup::print_bug_hint(command, &self.source, bug, found_by, bug.run_args);
         }
         Ok(())
     }
@@ -277,8 +287,8 @@ impl SystemPlan {
 /// Returns whether a user's protocol has properties of its own, which can be checked only on
 /// traces.
 fn needs_traces(info: &SystemInfo) -> bool {
-    let own = info.own_protocol().filter(|_| info.is_users_protocol());
-    own.is_some_and(|(own, _)| !(own.own_properties)().is_empty())
+    let protocol = info.own_protocol().filter(|_| info.is_users_protocol());
+    protocol.is_some_and(|(protocol, _server)| !(protocol.own_properties)().is_empty())
 }
 
 /// Returns a hint that names the known operation that was probably meant, or an empty string.

@@ -1,4 +1,16 @@
-//! The user's tests: which commands a campaign has, and when each of them runs.
+//! Finds the user's tests for a run: programs that use the system under faults, and report through
+//! their exit codes. `TestPlan::find` returns their commands, each with the time at which it runs.
+//!
+//! The main commands come from the first of these sources that exists:
+//!
+//! 1. the command line, as in `tribunal run mykv -- ./test.sh {address}`;
+//! 2. `command` in the manifest's table `[test]`;
+//! 3. `folder` in that table;
+//! 4. the images of the system's containers.
+//!
+//! The last two are *Antithesis templates*: folders of commands in the format of the testing
+//! service Antithesis. The module `template` reads them. The type `Template` is unrelated. It is
+//! one word of a command, with placeholders such as `{address}`.
 
 mod template;
 
@@ -17,13 +29,15 @@ use tribunal_terminal::exit::usage;
 use super::load::{ClientLimits, LoadPlan, test_limits, test_table};
 use super::system::SystemPlan;
 
-/// The role of a command, which decides when it runs. All but the first two roles are prefixes of
-/// file names in Antithesis's test templates.
+/// The role of a command, which decides when it runs. In an Antithesis template, the start of a
+/// file's name gives its role, as in `parallel_driver_write.sh`. Only the first two roles are
+/// Tribunal's own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestRole {
-    /// Runs repeatedly, and again after the heal.
+    /// An ordinary test, from source 1 or 2. Runs repeatedly, and again after the heal.
     Command,
-    /// Runs once after the heal, whatever the results of the other commands.
+    /// The key `finally` of `[test]`. Runs once after the heal, whatever the results of the other
+    /// commands. That sets it apart from Antithesis's `Finally`.
     Audit,
     /// Runs once, before all other commands.
     First,
@@ -65,14 +79,17 @@ impl TestCommand {
     /// Returns whether the command runs in the container of a node, and so suffers that node's
     /// faults.
     pub fn is_in_container(&self) -> bool {
-        // Such a command calls this program's helper, which executes it in the container.
+        // Such a command calls Tribunal itself, with a hidden subcommand that executes the rest in
+        // the container.
         let words = self.arguments.iter().take(2);
         let words = words.map(|word| word.fill_without_node(Path::new("")));
         words.eq([HELPER_COMMAND, "exec"])
     }
 
-    /// Returns whether the command was written to run alongside other test commands in Antithesis.
-    /// Antithesis never runs such a command by itself on purpose, and lets it take any time.
+    /// Returns whether the command may hang unless other commands run too, as a consumer does
+    /// without a producer. Antithesis lets a parallel driver take any time, and does not try it by
+    /// itself, so its author may rely on both. A run therefore tries such commands together, and
+    /// allows them to time out.
     pub fn may_need_company(&self) -> bool {
         self.role == TestRole::ParallelDriver && self.is_in_container()
     }
@@ -90,10 +107,10 @@ pub struct TestPlan {
     pub no_result: Vec<u8>,
     /// True if a node may refuse all clients, so that a test has no result there.
     pub has_standbys: bool,
-    /// True if the command may fail from the start of a fault until its next pass, as an ordinary
-    /// test suite does.
+    /// True if a failure of the test under a fault is no violation. Most tests were not written for
+    /// faults, and fail at the first error. Such a test only has to pass again after the heal.
     pub shows_recovery_only: bool,
-    /// Notes on the parts of a template that do not run, with the reasons.
+    /// Notes on the parts of an Antithesis template that do not run, with the reasons.
     pub notes: Vec<String>,
 }
 
@@ -126,8 +143,9 @@ impl TestPlan {
             );
         }
 
-        // Check the services and nodes that the commands name. An empty address would look like a
-        // violation, above all to `shrink`.
+        // Check the services and nodes that the placeholders name. With an empty address, the test
+        // would fail, which would look like a violation. That matters most to `shrink`, which tries
+        // fewer nodes.
         let words = commands.iter().flat_map(|it| &it.arguments);
         let words = words.chain(table.environment.values());
         if let Some(manifest) = system.info.manifest()
@@ -155,13 +173,14 @@ impl TestPlan {
         } else {
             load.no_result.clone()
         };
-        let has_suite = commands.iter().any(|it| it.role == TestRole::Command);
-        // Tests of containers count as ordinary suites, which may fail under a fault. A test with
-        // `no_result` codes can report an outage as such, so its failures count.
+
+        // A Compose file usually comes with the project's ordinary tests, so `recovery-only` is its
+        // default. But a test with `no_result` codes knows about faults. It reports an outage with
+        // such a code, so its failures count.
+        let has_ordinary_test = commands.iter().any(|it| it.role == TestRole::Command);
+        let may_fail_under_faults = table.recovery_only || system.info.containers.is_some();
         Ok(Some(TestPlan {
-            shows_recovery_only: has_suite
-                && (table.recovery_only || system.info.containers.is_some())
-                && no_result.is_empty(),
+            shows_recovery_only: has_ordinary_test && may_fail_under_faults && no_result.is_empty(),
             commands,
             environment: table.environment,
             parallel: limits.concurrency.into(),
@@ -187,7 +206,7 @@ impl TestPlan {
     }
 }
 
-/// Returns the commands that run before the heal, and notes on a template's commands that do not
+/// Returns the commands from the first of the four sources above, and notes on those that will not
 /// run.
 fn find_main_commands(
     info: &SystemInfo,
@@ -196,7 +215,6 @@ fn find_main_commands(
     load: &LoadPlan,
     seed: u64,
 ) -> anyhow::Result<(Vec<TestCommand>, Vec<String>)> {
-    // The first source wins: the command line, `command`, `folder`, the templates in the images.
     if let Some(directory) = &load.test_directory
         && !load.test.is_empty()
     {

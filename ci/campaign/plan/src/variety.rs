@@ -1,5 +1,13 @@
-//! Decides whether a run has large values, pressure (a burst of contention) and maintenance
-//! commands. A run has each of them if it can, unless the user says otherwise.
+//! Decides on three extras that make a run reach more of a system's code:
+//!
+//! - Large values (`--sizes`), which clients write in place of small numbers.
+//! - A burst of contention (`--pressure`), in which many clients race for a few keys before the
+//!   first fault.
+//! - Maintenance (`--maintenance`): the manifest's commands for an operator, such as a compaction,
+//!   which then run during the load.
+//!
+//! By default, a run has each extra that its system and workload can take. A flag that asks for an
+//! impossible one is refused.
 
 use std::time::Duration;
 
@@ -77,7 +85,8 @@ pub fn choose_pressure(
         return Ok(asked);
     }
 
-    if options.has_fixed_load()
+    let user_chose_rate_or_clients = options.has_fixed_load();
+    if user_chose_rate_or_clients
         || time.0 < PRESSURE_FROM
         || !has_pressure_by_default(info, workload)
     {
@@ -87,10 +96,13 @@ pub fn choose_pressure(
 }
 
 fn has_pressure_by_default(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
-    // `own` is set if the manifest names any program for the workload, even only a checker. With
-    // operations of its own too, the user's programs decide.
+    // For a workload whose operations the user has defined, its table in the manifest decides. A
+    // table that only adds a checker to a built-in workload (`own` is `Some` there too) changes
+    // nothing.
     match workload.own {
-        Some(own) if workload.has_own_operations() => own.wants_pressure() && !has_fixed_load(info),
+        Some(programs) if workload.has_own_operations() => {
+            programs.wants_pressure() && !forbids_extra_load(info)
+        }
         _ => can_raise_load(info, workload),
     }
 }
@@ -107,12 +119,13 @@ pub fn clients_under_pressure(keys: u16, workload: &WorkloadInfo) -> u16 {
 
 /// Returns whether a run may have more clients and operations than the user has asked for.
 pub fn can_raise_load(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
-    workload.can_have_many_clients() && !has_fixed_load(info)
+    workload.can_have_many_clients() && !forbids_extra_load(info)
 }
 
-/// Returns whether the load must stay as the user has described it. That holds by convention for
-/// some systems, and for a remote cluster, which may have other users.
-fn has_fixed_load(info: &SystemInfo) -> bool {
+/// Returns whether the system must get exactly the load that the user has described. That holds for
+/// nodes that were written for Maelstrom, whose exercises state a rate. It also holds for a remote
+/// cluster, which may have other users.
+fn forbids_extra_load(info: &SystemInfo) -> bool {
     info.conventions.has_fixed_load || info.is_remote()
 }
 
@@ -127,10 +140,10 @@ pub fn choose_maintenance(
         refuse!("{name} has no commands under [maintenance]; leave out --maintenance");
     }
 
-    // In a campaign file with `version = 1`, scenarios did not turn maintenance off.
+    // Maintenance is off by default if the user's tests are the only clients, and in the user's
+    // scenarios. These may not expect it: a test may read an old revision that a compaction has
+    // just removed. In a campaign file with `version = 1`, scenarios leave it on.
     let has_own_steps = !options.scenario.is_empty() && !options.is_first_version();
-
-    // The user's tests and steps may not expect maintenance: a compaction removes old revisions.
     let is_usual = has_commands && !workload.has_only_tests() && !has_own_steps;
     Ok(options.maintenance.unwrap_or(is_usual))
 }

@@ -1,6 +1,12 @@
-//! Decides whether a run needs a *control*: a repetition on a fresh system without faults. The
-//! control shows whether the run's own clients can cause a failure that looks like a missed
-//! recovery.
+//! Decides whether a failed run needs a *control run*, and what that must repeat.
+//!
+//! Suppose that a system does not work again after its faults are healed. The faults may not be the
+//! cause. The clients may have exhausted a rate limit, or the user's tests may trip over their own
+//! leftover data. So Tribunal repeats the clients' work on a fresh system, without faults. If that
+//! control fails too, the failure cannot be blamed on the faults.
+//!
+//! The input is the run's `Course`, which holds its observations. The output is an `Experiment`.
+//! Its `LoadCourse` or `SuiteCourse` says how much work the clients had done before the failure.
 
 use std::time::Duration;
 
@@ -21,16 +27,16 @@ pub const FOLDER: &str = "control";
 /// The factor by which a control may be slower than its run before it is given up.
 const SLOWDOWN_MAX: u32 = 2;
 
-/// The number of executions that a control needs on top of its run's passes. It needs one more
-/// pass. It then kills the tests partway through at least four times, as a fault might, and they
-/// must pass after each kill.
+/// A control of the user's tests first lets them pass as often as they did in the run. It then
+/// needs this many further executions: one more pass, and at least four pairs. In each pair, the
+/// control kills one execution partway through, as a fault might, and the next must pass.
 const FURTHER_EXECUTIONS: u32 = 9;
 
 /// The part of a run that a control repeats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Experiment {
-    /// The user's own tests, here called the *suite*. They have not passed since a fault, which may
-    /// have cut their clean-up short.
+    /// The user's test suite. It has not passed since a fault, which may have cut its clean-up
+    /// short.
     Suite(SuiteCourse),
     /// The load. The nodes are ready but do not serve, perhaps because of a rate limit or a long
     /// queue.
@@ -40,8 +46,9 @@ pub enum Experiment {
 /// The amount of load that a run had before its outage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoadCourse {
-    /// The number of successful operations. Leaves out the first burst, whose size varies with the
-    /// host.
+    /// The number of successful operations in `Phase::Load`. The burst of contention before that
+    /// phase is left out. Its clients have no rate limit, so their number of operations depends on
+    /// the host.
     pub successes: u64,
     pub writes: u64,
     /// True if the last requests got no response, rather than an error.
@@ -54,8 +61,8 @@ pub struct SuiteCourse {
     /// The time from the start of the system until the first pass.
     pub first_pass: Duration,
     pub passes: usize,
-    /// The time between the start of the first execution that kept failing and a fault during it,
-    /// if there was one.
+    /// The time into the first failing execution at which a fault began, if one did. The control
+    /// makes its first kill at the same point, to leave the same data behind.
     pub hit_after: Option<Duration>,
 }
 
@@ -67,10 +74,10 @@ pub enum ControlOutcome {
     Failed(String),
     /// The control hung too, and stayed hung without any client. No load excuses that.
     Deadlocked,
-    /// The run had no fault, and so was its own control. Its system hung, and stayed hung without
-    /// clients.
+    /// No control was made, because the run itself had no fault. Its system hung, and stayed hung
+    /// after the clients had stopped.
     StayedHung,
-    /// The run had no fault and its system hung, but the system recovered once the clients stopped.
+    /// As for `StayedHung`, but the system recovered once the clients had stopped.
     CameBack,
     /// The control could not be completed, for this reason.
     Incomplete(String),
@@ -79,12 +86,12 @@ pub enum ControlOutcome {
 impl Experiment {
     /// Returns the experiment for a run, or `None` if no verdict depends on a control.
     pub fn for_run(plan: &Plan, record: &RunRecord) -> Option<Experiment> {
-        if let Some(course) = record
+        if let Some(suite) = record
             .tests
             .as_ref()
             .and_then(|it| find_failing_suite(it, &record.course))
         {
-            return Some(Experiment::Suite(course));
+            return Some(Experiment::Suite(suite));
         }
 
         LoadCourse::before_outage(plan, &record.course, &record.clients.meter).map(Experiment::Load)
@@ -95,10 +102,10 @@ impl Experiment {
     pub fn time_limit(self, plan: &Plan, record: &RunRecord) -> Duration {
         let start = record.timeline.time_of(Phase::Start..=Phase::Start);
         let start = start.map_or(Duration::ZERO, |it| it.end - it.start);
-        // For a load, count only the burst of contention here. `deadlines.control()` below covers
-        // the rest.
+        // For a load, count only the burst of contention (`pressure`) here. `deadlines.control()`
+        // below is the time for the rest of it.
         let work = match (self, &record.tests) {
-            (Experiment::Suite(course), Some(tests)) => course.time_of_executions(tests),
+            (Experiment::Suite(suite), Some(tests)) => suite.time_of_executions(tests),
             _ => plan.load.pressure.0,
         };
 
@@ -108,15 +115,16 @@ impl Experiment {
 }
 
 impl LoadCourse {
-    /// Returns the load to repeat, or `None` unless it may have caused an outage that decides the
-    /// verdict.
+    /// Returns the load to repeat, if the run ended in an outage which that load may have caused,
+    /// and the verdict depends on it.
     pub fn before_outage(plan: &Plan, course: &Course, meter: &LoadMeter) -> Option<LoadCourse> {
-        // After a wrong response, the verdict is decided anyway.
-        let is_open = course.violation_seen.is_none() && course.is_healed();
-        // Only a third-party system is suspected of a limit on its load.
+        // The verdict does not depend on the outage after a wrong response, a crashed node or a
+        // failed heal.
+        let outage_decides_verdict = course.violation_seen.is_none() && course.is_healed();
+        // Built-in systems have no rate limits, and a run with only tests has no load to repeat.
         let may_have_limit =
             !plan.system.info.is_built_in() && !plan.load.workload.has_only_tests();
-        if !is_open || !may_have_limit || !ends_in_outage(course) {
+        if !outage_decides_verdict || !may_have_limit || !ends_in_outage(course) {
             return None;
         }
 
@@ -143,21 +151,23 @@ impl SuiteCourse {
     }
 }
 
-/// Returns the failure to serve of a run in which all nodes hung without any fault or command. A
-/// control could only repeat such a run.
+/// Finds a hang of all nodes in a run that had no fault and no scenario. Such a run needs no
+/// control, because it is one already. Returns the `Lapse`, which says what kind of operation
+/// failed for longer than the recovery limit.
 pub fn find_faultless_hang<'a>(plan: &Plan, course: &'a Course) -> Option<&'a Lapse> {
+    // These nodes kept their final reads waiting.
     let hung_nodes = course.unanswered.iter().flatten().filter(|it| it.slow);
     let has_all_hung = hung_nodes.count() == usize::from(plan.system.client_nodes());
     let is_untouched = course.faults.is_empty() && course.rounds.is_empty();
-    // `stuck` means that the cluster did not serve after the load. The lapse says which kind of
-    // operation failed for longer than the recovery limit.
-    if !has_all_hung || !is_untouched || course.stuck.is_none() {
+    let is_down_after_load = course.stuck.is_some();
+    if !has_all_hung || !is_untouched || !is_down_after_load {
         return None;
     }
     course.lapse()
 }
 
-/// Returns the course of the test suite, if it failed only by not passing again after the heal.
+/// Returns the executions to repeat, if the test suite's only failure is that it did not pass again
+/// after the heal.
 fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse> {
     let all = &tests.executions;
     let failed = all.iter().find(|it| it.outcome() == TestOutcome::Failed)?;
@@ -167,8 +177,8 @@ fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse
 
     let mut passes = all.iter().filter(|it| it.end == TestEnd::Passed);
     // Go back to the first execution of this command after its last pass.
-    let own = all.iter().rev().filter(|it| it.name == failed.name);
-    let first = own
+    let latest_first = all.iter().rev().filter(|it| it.name == failed.name);
+    let first = latest_first
         .take_while(|it| it.end != TestEnd::Passed)
         .last()
         .unwrap_or(failed);
@@ -182,20 +192,25 @@ fn find_failing_suite(tests: &TestRecord, course: &Course) -> Option<SuiteCourse
     })
 }
 
-/// Returns whether clients were not served at the end, although every node was ready.
+/// Returns whether the run ended in an outage that too much load could explain: every node was
+/// ready, but clients were not served.
 fn ends_in_outage(course: &Course) -> bool {
-    let Some(missed) = &course.unanswered else {
+    // The run did not get as far as its final reads.
+    let Some(missed_reads) = &course.unanswered else {
         return false;
     };
     if course.has_unready_node {
         return false;
     }
 
+    // Some kind of operation failed for longer than the recovery limit.
     if let Some(lapse) = course.lapse() {
-        // A limit on the load cannot explain one node that hangs for good while others serve the
-        // same load.
-        let has_hung_alone = lapse.has_hung && missed.iter().any(|it| Some(it.node) == lapse.node);
-        return !(has_hung_alone && course.faults.is_empty());
+        // One node hung, and still did in the final reads. Without faults, the other nodes have
+        // served the same load, so a limit on the load does not explain that.
+        let has_hung_alone =
+            lapse.has_hung && missed_reads.iter().any(|it| Some(it.node) == lapse.node);
+        let is_load_ruled_out = has_hung_alone && course.faults.is_empty();
+        return !is_load_ruled_out;
     }
     // No service after the heal, or none from the remaining nodes while a minority was down.
     course.stuck.is_some()

@@ -1,4 +1,14 @@
-//! The observations of a run, phase by phase, from which its verdict is decided.
+//! `Course` is the record of how a run went, apart from its history of operations. The harness
+//! fills it in as the run goes on, and the verdict is decided from it afterwards. Its fields follow
+//! the phases:
+//!
+//! 1. The start, until the cluster first serves.
+//! 2. The load, with the rounds of the scenarios. After each round, the system must work again.
+//! 3. The heal. First a minority may stay down, while the others must serve. Then all faults are
+//!    removed.
+//! 4. The final reads of every key, and the comparison of the replicas.
+//!
+//! Points in time count from the beginning of the history.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -27,6 +37,7 @@ use super::uptime::{LoadUptime, length};
 #[derive(Default)]
 pub struct Course {
     // The start.
+    /// The reason why the cluster never began to serve, if it did not.
     pub never_served: Option<String>,
     /// The processes that ended without being asked to, at the start or later.
     pub exits: Vec<ExitEvent>,
@@ -35,33 +46,33 @@ pub struct Course {
     pub faults: Vec<FaultReport>,
     pub scenarios: Vec<ScenarioReport>,
     pub rounds: Vec<RoundReport>,
-    /// The reason why a script of the plan did not get its rounds.
+    /// The reason why one of the user's scenarios did not complete its rounds.
     pub unreached: Option<String>,
-    /// The step `expect` whose command did not print what it should, with the time in the history
-    /// at which it failed.
+    /// A scenario's step `expect` runs a command and checks its output. This is the one that
+    /// failed, with its time.
     pub unmet: Option<(Duration, UnmetExpectation)>,
-    /// True if a round ended halfway through changes that no heal undoes. The nodes are left as
-    /// they are.
+    /// True if a round ended halfway through changes that no heal undoes, such as the user's
+    /// commands. The nodes are left as they are.
     pub is_abandoned: bool,
-    /// A description of a crash or a promised failover that the run should have reached, but did
-    /// not.
+    /// A default run must test at least a crash, and a failover if the contract promises one. This
+    /// describes which of them it did not manage.
     pub missed_essentials: Option<String>,
-    /// The time of the history at which a check during the load first saw a violation.
+    /// The time at which a checker first saw a violation during the load.
     pub violation_seen: Option<Duration>,
     /// True if a violation ended the rounds.
     pub has_failed_round: bool,
     pub read_backs: Vec<ReadBack>,
-    /// The last time of the history at which the system had recovered from a round.
+    /// The last time at which the system had recovered from a round.
     pub last_recovery: Duration,
     /// Set if the system did not work although no fault was in place. That ends the load.
     pub breakdown: Option<Breakdown>,
-    /// The time in which the cluster served. `None` if a violation, a breakdown or a flood ended
-    /// the load.
+    /// The part of the load in which the cluster served. `None` if a violation, a `breakdown` or a
+    /// `flood` ended the load.
     pub uptime: Option<LoadUptime>,
     /// The transactions that stayed in doubt while their coordinator was away. `None` without
     /// transactions.
     pub blocked: Option<BlockedTxns>,
-    /// Set if the user has asked for each fault.
+    /// Set under `tribunal up`, where the user injects each fault by hand or from a test.
     pub orders: Option<UserOrders>,
 
     // The heal.
@@ -69,8 +80,7 @@ pub struct Course {
     /// The nodes that were restarted, but neither become ready nor make progress. `healing` has an
     /// entry for each.
     pub hung_nodes: Vec<NodeNumber>,
-    /// The outcome of the check that the remaining nodes serve during the last fault, which leaves
-    /// a few nodes broken.
+    /// The outcome of the scenario `minority-down`, if it was played.
     pub survivors: Option<MinorityLoss>,
     /// The time from the heal until the cluster served again.
     pub recovered: Option<Duration>,
@@ -82,23 +92,28 @@ pub struct Course {
     pub termination: Termination,
 
     // The final reads.
-    /// Nodes that left final reads unanswered.
+    /// The nodes that left final reads unanswered. `None` if the run did not get this far.
     pub unanswered: Option<Vec<MissedReads>>,
+    /// Says whether the reads that may lag behind the writes caught up in time.
     pub settlement: Settlement,
     /// The outcome of comparing the replicas' states.
     pub digests: Digests,
-    /// True if the traces show every property that a protocol promises for the end of a run.
+    /// A user's protocol can have properties that must come true by the end of a run. They are
+    /// checked on the nodes' recorded steps. True if all of them came true.
     pub has_met_ends: bool,
-    /// The phases whose wait for reads got extra time to make up for an overloaded host, and saw no
-    /// change in that time.
+    /// The phases whose wait was extended, to make up for time that an overloaded host took from
+    /// the nodes, and in which the extra time changed nothing. Overload is then no excuse for a
+    /// missed deadline there.
     pub made_up_waits: Vec<Phase>,
 
-    // The control, if a verdict depends on one: the load or the user's tests (the experiment),
-    // repeated on a fresh system without faults.
+    // The control run, if the verdict depends on one. It repeats the clients' work (the
+    // `Experiment`) on a fresh system without faults, to see whether the clients can cause the
+    // failure by themselves.
     pub control: Option<(Experiment, ControlOutcome)>,
 
     // An early end.
-    /// Set if the nodes flooded each other.
+    /// Set if the nodes sent each other so many messages that the run was ended. The text describes
+    /// that.
     pub flood: Option<String>,
     /// True if a violation, or a mistake in the user's model, stopped the run.
     pub stopped: bool,
@@ -121,7 +136,8 @@ impl Course {
         }
     }
 
-    /// Returns whether all nodes and links work again.
+    /// Returns whether all nodes and links are back. The heal undoes only the nemesis's faults, so
+    /// a node that has crashed by itself at any time makes this false.
     pub fn is_healed(&self) -> bool {
         self.exits.is_empty() && self.healing.complete()
     }
@@ -134,19 +150,21 @@ impl Course {
             && !self.has_failed_round
     }
 
-    /// Returns how long the check after a scenario waited in vain for this symptom to end.
+    /// Returns how long the run has already waited in vain for this symptom to end, after a
+    /// scenario.
     pub fn time_waited_with(&self, symptom: &Symptom) -> Duration {
         // A lapse in which no node served at all also counts as `NoService`.
-        let is_down = *symptom == Symptom::NoService && self.lapse().is_some_and(|it| it.is_total);
-        let same = self
+        let is_total_lapse =
+            *symptom == Symptom::NoService && self.lapse().is_some_and(|it| it.is_total);
+        let matching = self
             .breakdown
             .as_ref()
-            .filter(|it| is_down || it.symptom == *symptom);
-        same.map_or(Duration::ZERO, |it| length(&it.time))
+            .filter(|it| is_total_lapse || it.symptom == *symptom);
+        matching.map_or(Duration::ZERO, |it| length(&it.time))
     }
 
-    /// Returns the lapse, if there was one: a kind of operation that failed for longer than the
-    /// recovery limit.
+    /// Returns the breakdown's `Lapse`, if it has one: a kind of operation that failed for longer
+    /// than the recovery limit.
     pub fn lapse(&self) -> Option<&Lapse> {
         match &self.breakdown.as_ref()?.symptom {
             Symptom::Lapse(lapse) => Some(lapse),
@@ -173,27 +191,33 @@ pub struct Breakdown {
     /// faults.
     pub after: Option<String>,
     pub symptom: Symptom,
-    /// The span of the history in which the check waited for the symptom to end.
+    /// The span in which the run waited for the symptom to end.
     pub time: Range<Duration>,
 }
 
+/// The way in which a system did not work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Symptom {
-    /// A node is not ready.
+    /// The system does not serve, because a node does not pass its readiness probe.
     NoService,
+    /// One kind of operation, such as writes at n2, failed for longer than the recovery limit.
     Lapse(Lapse),
-    /// The named node refuses clients, and logs no more entries while the other nodes do.
+    /// The named node refuses clients, as a follower may. But unlike the other nodes, it no longer
+    /// logs that it applies entries.
     IdleFollower(String),
     /// The named node is this many entries behind, and does not gain on the others while clients
     /// write.
     StaysBehind(String, u64),
+    /// The user's test does not pass.
     FailingTest,
-    /// Eventual reads stayed wrong, so background work made no progress.
+    /// A user's model can have *eventual* reads, which show the result of background work. They
+    /// stayed wrong.
     StalledWork,
     /// No job of the workload `jobs` ran.
     StalledJobs,
+    /// Some keys that the round wrote could not be read back.
     UnreadKeys,
-    /// No job was accepted. The rule for recovery usually notices this first.
+    /// No job was accepted. That is usually noticed first as a `Lapse`.
     RefusedJobs,
     /// Reads kept lacking acknowledged writes, although they may lag only for a while.
     MissingWrites,
@@ -239,9 +263,11 @@ impl Breakdown {
     }
 }
 
-/// The outcome of the wait for stale and eventual reads to become right.
+/// Some reads may lag behind the writes, but must become right in the end. This is the outcome of
+/// waiting for that.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Settlement {
+    /// All such reads became right, or the workload has none.
     #[default]
     Right,
     /// The reads were still behind when their time was up.
@@ -260,22 +286,24 @@ pub struct UserOrders {
     pub failures: Vec<String>,
 }
 
+/// A cluster that did not serve again after the heal.
 pub struct NoRecovery {
+    /// The length of the wait.
     pub time: Duration,
     pub why: String,
     /// The nodes that are not ready, or do not answer.
     pub nodes: Vec<NodeNumber>,
 }
 
-/// The outcome of the check that the remaining nodes serve while a few stay broken.
+/// The outcome of `minority-down`: a few nodes stay broken, and the remaining ones must serve.
 pub struct MinorityLoss {
-    /// The fault that keeps the other nodes broken.
+    /// The fault that keeps the minority broken.
     pub last: LastFault,
     /// The number of all nodes.
     pub nodes: usize,
-    /// The time of the history at which the wait began.
+    /// The time at which the wait began.
     pub began: Duration,
-    /// The time until all remaining nodes had responded, or until the limit.
+    /// The length of the wait: until all remaining nodes had responded, or until the limit.
     pub time: Duration,
     /// Descriptions of everything that still did not work at the end. Empty if the remaining nodes
     /// serve.

@@ -1,13 +1,18 @@
-//! Counts completed operations during a run, for progress lines and the final table.
+//! Counts completed operations during a run, for progress lines, the final table and the checks of
+//! liveness.
 //!
-//! An *outage* is a time in which clients tried and no operation succeeded. An `OutageLog` learns
-//! of an operation in these ways:
+//! The meter also tracks *outages*: times in which clients tried and no operation succeeded. It has
+//! one `OutageLog` for the whole cluster, one for reads and one for writes. Their methods are:
 //!
-//! - `record_ok`: it succeeded, which ends an outage;
-//! - `record_failure`: it failed, so the outage has lasted until its completion;
-//! - `record_request`: a client tried, but the result says nothing about the cluster;
-//! - `record_wait`: it was open since its invocation, so its client was waiting during all earlier
-//!   gaps between successes since then. This affects only the length of the longest outage.
+//! - `record_ok`: an operation succeeded, which ends an outage.
+//! - `record_failure`: an operation failed, so the outage has lasted until its completion.
+//! - `record_request`: a client tried, but the result says nothing about the cluster.
+//! - `record_wait`: an operation was open from its invocation until now.
+//!
+//! The last one is for operations that hang. Say that writes succeed at 1.0 s and at 1.6 s, and
+//! nothing completes in between. Perhaps no client tried. But then a write that was sent at 1.1 s
+//! times out. So a client was waiting from 1.1 s to 1.6 s. That can lengthen the longest outage,
+//! and changes nothing else.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,7 +30,8 @@ use super::errors::{CommonError, ErrorTally};
 use super::fault_times::fault_window;
 use super::followers::LastResponses;
 
-/// The name of the condition in which no fault is active.
+/// Operations are counted under each *condition* that held at their invocation. A condition is the
+/// name of an active fault, or this text.
 pub const NO_FAULT: &str = "no fault";
 
 /// The upper bound of the latency histogram, in microseconds. Slower operations count as this slow.
@@ -43,7 +49,7 @@ const REFUSALS_DIVISOR: u64 = 5;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PhaseCounts {
     pub counts: OpCounts,
-    /// Operations that a healthy system would not refuse.
+    /// The same, without the operations that are `refusable`.
     expected: OpCounts,
 }
 
@@ -83,18 +89,23 @@ pub struct NodeOutcomes {
 #[derive(Default)]
 pub struct LoadMeter {
     by_node: BTreeMap<NodeNumber, NodeOutcomes>,
+    /// Each node's latest response, by which followers that refuse clients are told from broken
+    /// nodes.
     pub last_responses: LastResponses,
+    /// By the operation's name, which is `f` in a history.
     by_f: BTreeMap<String, OpStats>,
     by_phase: BTreeMap<Phase, PhaseCounts>,
     by_condition: BTreeMap<String, PhaseCounts>,
     pub all: OpCounts,
     /// The number of operations that timed out, in their client or in the system.
     pub timeouts: u64,
-    /// The operations before the first fault that a healthy node with their key would accept.
+    /// The operations before the first fault, except `refusable` ones. Their failures show whether
+    /// healthy nodes turn clients away.
     before_faults: OpCounts,
     pub first_ok: Option<Duration>,
-    /// The times in which a script may have kept the system from serving: with its commands, or
-    /// with nodes that stay down until it starts them.
+    /// The times in which a scenario may have stopped the service without a fault: with its
+    /// commands, or with nodes that it has not started yet. Like a fault, such a time explains an
+    /// outage.
     pub interventions: Vec<Range<Duration>>,
     outages: OutageLog,
     /// The outages of reads. This field and the next two count only the successes and failures of
@@ -107,7 +118,8 @@ pub struct LoadMeter {
 pub struct OpSample<'a> {
     pub f: &'a str,
     pub is_write: bool,
-    /// True if a healthy system may refuse the operation.
+    /// True if the operation may fail in a healthy system, as a `cas` does that finds another
+    /// value.
     pub refusable: bool,
     /// The phase in which the operation completed.
     pub phase: Phase,
@@ -161,20 +173,19 @@ impl LoadMeter {
             }
         }
 
-        self.record_service(sample);
-        self.record_service_of_kind(sample);
+        self.update_cluster_outages(sample);
+        self.update_read_or_write_outages(sample);
     }
 
-    /// Updates the outages of the whole cluster.
-    fn record_service(&mut self, sample: &OpSample<'_>) {
-        let asked = sample.at.saturating_sub(sample.latency);
+    fn update_cluster_outages(&mut self, sample: &OpSample<'_>) {
+        let invoked = sample.at.saturating_sub(sample.latency);
         // An operation that hung through an outage can lengthen the longest one, but opens none.
         if sample.phase != Phase::FinalReads {
-            self.outages.record_wait(asked);
+            self.outages.record_wait(invoked);
         }
         if let Completion::Ok(_) = sample.completion {
             self.first_ok.get_or_insert(sample.at);
-            self.outages.record_ok(asked, sample.at);
+            self.outages.record_ok(invoked, sample.at);
             return;
         }
 
@@ -187,34 +198,36 @@ impl LoadMeter {
         // that a client tried. During the load it counts as a failure, since a cluster that refuses
         // everything does not serve.
         if sample.refusable && sample.phase != Phase::Load {
-            self.outages.record_request(asked);
+            self.outages.record_request(invoked);
         } else {
-            self.outages.record_failure(asked, sample.at);
+            self.outages.record_failure(invoked, sample.at);
         }
     }
 
-    /// Updates the outages of reads or of writes. One kind may be down for long while the other
-    /// works.
-    fn record_service_of_kind(&mut self, sample: &OpSample<'_>) {
+    /// Reads and writes have their own logs, because one of them may be down for long while the
+    /// other works.
+    fn update_read_or_write_outages(&mut self, sample: &OpSample<'_>) {
         let outages = if sample.is_write {
             &mut self.write_outages
         } else {
             &mut self.read_outages
         };
-        let asked = sample.at.saturating_sub(sample.latency);
+        let invoked = sample.at.saturating_sub(sample.latency);
 
         // An operation of the load may end in a later phase, so this comes before the check of the
         // phase.
-        outages.record_wait(asked);
+        outages.record_wait(invoked);
         if sample.phase != Phase::Load {
             return;
         }
 
         if let Completion::Ok(_) = sample.completion {
-            outages.record_ok(asked, sample.at);
+            outages.record_ok(invoked, sample.at);
             self.load_writes += u64::from(sample.is_write);
         } else if !sample.refusable {
-            outages.record_failure(asked, sample.at);
+            // Unlike in `update_cluster_outages`, a refusable failure does not count. A failed
+            // `cas` does not show that writes are down.
+            outages.record_failure(invoked, sample.at);
         }
     }
 

@@ -1,24 +1,34 @@
-//! The rule for recovery: in any *stretch* without a fault that is longer than the limit, each kind
-//! of operation must work at each node that served it before. A *debt* is one such demand that is
-//! still open, and a *lapse* is a debt that outlasts the limit.
+//! The liveness check of a run: **whenever no fault is in place, each kind of operation must work
+//! again within the recovery limit, at each node that served it before.**
+//!
+//! The *kinds* are reads, writes, and each operation by its name, such as `cas`. A *stretch* is a
+//! time without faults. The run reports every request, response, fault and heal to `RecoveryRule`,
+//! which keeps a `Debt` for each demand of the rule:
+//!
+//! - one for each kind and node, such as "n2 must serve writes";
+//! - one for each kind at the whole cluster, such as "some node must serve writes".
+//!
+//! A debt always exists, and its *age* is the time for which its requests have been failing. A
+//! success *pays* it, which resets the age to zero. A debt that gets as old as the limit is a
+//! `Lapse`, which is a violation.
 //!
 //! ```text
 //!   fault ──┤ a stretch begins
-//!   writes at n2:  fail fail fail ok                          a debt, paid in time
+//!   writes at n2:  fail fail fail ok                          paid in time
 //!   writes at n3:  fail fail fail fail fail fail fail fail    a lapse
 //!                  ├──────────────── limit ───────────────┤
 //! ```
 //!
-//! The rule sees only requests, responses and faults, so it does not depend on how the faults were
-//! chosen. If nodes refused a kind before the first fault, as followers and shards do, roles may
-//! move. In that case each node must respond, and one must serve.
+//! Some healthy nodes refuse requests, as followers, standbys and shards do. Each node's
+//! *baseline*, its responses before the first fault, shows that. Such *roles* can move from node to
+//! node. So where there are roles, a node only has to respond, and the cluster has to serve.
 //!
-//! The same rule therefore holds between rounds, in a timed schedule, while a minority is down, in
-//! the final reads, and when a control run repeats the load without faults. A node is compared with
-//! its *baseline*, its behaviour before the first fault.
+//! The rule does not depend on how the faults were chosen. It holds between rounds, in a timed
+//! schedule, in the final reads, and in a control run without faults. It also holds for the
+//! remaining nodes while a minority is down, if the contract promises that; see `Absence`.
 //!
-//! A built-in system redirects its clients, so a refused read may only mean that a node is busy.
-//! Its reads show that roles may move only if a node refused all of them before the first fault.
+//! After a heal, the run also uses the debts to wait until the system works again; see `awaited`.
+//! During that wait it can send *probes*, which are cheap requests of its own.
 
 mod account;
 mod debt;
@@ -33,8 +43,8 @@ use tribunal_nemesis::Node;
 use self::account::{Account, Baseline, Streak};
 pub use self::debt::{Debt, Lapse, OperationKind};
 
-/// After a heal, the run waits until new requests have paid all debts. This is the time for which
-/// it expects such a request. If no client sends one by then, the wait goes on without it.
+/// After a heal, the run waits for a new request to pay each debt. If no client has sent such a
+/// request within this time, the run stops waiting for that debt.
 const REQUEST_WITHIN: Duration = Duration::from_secs(2);
 
 /// The time within which a client tries again after a failure, at the usual rate.
@@ -48,8 +58,8 @@ const RARE_DIVISOR: u64 = 16;
 /// begins to serve later has more likely taken over a role.
 const JOINS_WITHIN: Duration = Duration::from_secs(3);
 
-/// The limit divided by this number is the longest gap between failures of one outage. A longer gap
-/// means that no client asked in between.
+/// Failures count as one outage only while clients keep trying. If a node gets no request for a
+/// third of the limit, its debt's age begins again from zero.
 const IDLE_DIVISOR: u32 = 3;
 
 /// The facts of a run that the rule depends on.
@@ -68,11 +78,11 @@ pub struct RecoveryTerms {
     /// True if every node gets a write soon. The clients may be too few for that, or may follow
     /// redirects.
     pub has_writers_everywhere: bool,
-    /// The kind of the workload's probe, which is a read if the workload has reads.
+    /// The kind of operation that a probe is: a read, if the workload has reads.
     pub probe: OperationKind,
 }
 
-/// A fault under which the system has promised to serve.
+/// A fault under which the system has promised to serve, because it takes only a few nodes away.
 #[derive(Clone)]
 pub struct Absence {
     pub away: Vec<Node>,
@@ -92,6 +102,7 @@ pub enum Response<'a> {
     Declined,
     /// An error that came before any timeout.
     Refused(&'a str),
+    /// No response came, as after a timeout.
     Missing(&'a str),
 }
 
@@ -113,8 +124,9 @@ pub struct WaitStart {
 /// from the beginning of the history.
 pub struct RecoveryRule {
     terms: RecoveryTerms,
-    /// For each kind and node: the baseline, and the *streaks* of requests since the last success
-    /// and since the last response.
+    /// For each kind and node, the baseline and two *streaks* of failing requests. `unserved` has
+    /// the requests since the last success. `unanswered` has those since the last response, even if
+    /// that was an error.
     accounts: BTreeMap<OperationKind, BTreeMap<Node, Account>>,
     next_request: u64,
     first_success: Option<Duration>,
@@ -260,12 +272,13 @@ impl RecoveryRule {
         }
     }
 
-    /// Applies the rule, and keeps its first lapse.
+    /// Looks for a lapse, and keeps the first that it finds.
     pub fn apply(&mut self, now: Duration) {
-        // The debts of one outage begin a moment apart, and the broadest describes it best. All
-        // reads or writes are broader than one named operation, and the cluster is broader than a
-        // node. So a broad debt that is close to the limit holds back a narrower one that has
-        // reached it. Only debts whose failures are too many for bad luck count.
+        // One outage makes several debts age: "no node serves writes", "n2 serves no writes", "n2
+        // serves no `cas`". The broadest describes it best, and `debts` lists that first. But they
+        // begin a moment apart, so a narrower one may reach the limit first. So take the first debt
+        // that is at least close to the limit, and wait until that one reaches it. Ignore debts
+        // whose few failures may be bad luck.
         let limit = self.limit();
         let mut debts = self.debts(now).into_iter();
         let broadest = debts.find(|it| it.is_beyond_chance() && it.age() >= limit * 3 / 4);
@@ -293,48 +306,58 @@ impl RecoveryRule {
         }
     }
 
-    /// Returns the debts that are worth waiting for: those that keep failing, and those that may be
-    /// tried soon.
+    /// Returns the debts for which the run must still wait after a heal. The wait is over when
+    /// there are none.
     pub fn awaited(&self, start: WaitStart, now: Duration) -> Vec<Debt> {
         let mut debts = self.debts(now);
         debts.retain(|debt| {
-            // The clients of a node that only refuses pause between requests, and take long to try
-            // every operation.
-            let is_usual = self.is_frequent(&debt.kind)
-                && !(debt.kind.is_named() && debt.node.is_some() && self.has_roles());
-            // Keep a debt if no request since the start of the wait has paid it. `None` is less
-            // than any `Some`. A rare kind is awaited only if it is suspicious: a healthy system
-            // would seldom fail it so often in a row.
-            debt.last_paid < Some(start.first_request)
-                && (is_usual || debt.is_suspicious() || self.absence.is_some())
+            let is_paid_since_start = debt
+                .last_paid
+                .is_some_and(|number| number >= start.first_request);
+            !is_paid_since_start
+                && self.is_worth_a_wait(debt)
                 && now < self.next_try_by(debt, start)
         });
         debts
     }
 
-    /// Returns whether a kind was frequent before the faults. A rare operation would hold up every
-    /// round, so it is waited for only if it has been failing.
+    /// Returns whether an unpaid debt should hold up the next round. A debt that clients seldom try
+    /// would hold up every round. So it does only if it has been failing suspiciously often, or
+    /// during an `Absence`.
+    fn is_worth_a_wait(&self, debt: &Debt) -> bool {
+        // With roles, a node may refuse everything. Its clients pause after each refusal, and so
+        // take long to get to a particular operation.
+        let is_slow_to_try = debt.kind.is_named() && debt.node.is_some() && self.has_roles();
+        let is_often_tried = self.is_frequent(&debt.kind) && !is_slow_to_try;
+        is_often_tried || debt.is_suspicious() || self.absence.is_some()
+    }
+
+    /// Returns whether a kind was frequent before the faults. Reads and writes always count as
+    /// frequent.
     fn is_frequent(&self, kind: &OperationKind) -> bool {
-        let [own, reads, writes] =
+        let [of_kind, reads, writes] =
             [kind, &OperationKind::Read, &OperationKind::Write].map(|kind| {
                 self.accounts_of(kind)
                     .map(|it| it.requests_before_faults)
                     .sum::<u64>()
             });
-        !kind.is_named() || RARE_DIVISOR * own >= reads + writes
+        !kind.is_named() || RARE_DIVISOR * of_kind >= reads + writes
     }
 
     /// Returns the time until which another request for this debt can be expected.
     fn next_try_by(&self, debt: &Debt, start: WaitStart) -> Duration {
+        // A request is sure to come if every node has writers, if any node will do, or if a probe
+        // can pay the debt.
         let has_client = self.terms.has_writers_everywhere
             || debt.node.is_none()
             || debt.kind == self.terms.probe;
-        // A debt that has not failed and may have no client is not awaited, so its time is zero.
         match &debt.failing {
             Some(_) if has_client => Duration::MAX,
-            // Its client may have turned to another node for good.
+            // The client that failed may have turned to another node for good. Wait for a retry as
+            // long as the debt has been failing.
             Some(time) => time.end + debt.age().max(RETRY_WITHIN),
             None if has_client => start.at + REQUEST_WITHIN,
+            // The debt is not failing, and may have no client. Do not wait at all.
             None => Duration::ZERO,
         }
     }
@@ -355,8 +378,8 @@ impl RecoveryRule {
         let mut debts = Vec::new();
         if self.is_in_stretch() {
             for kind in self.accounts.keys() {
-                // While nodes are away, a named operation is owed only if it is listed, and by any
-                // node.
+                // While nodes are away, only the listed operations must work, and any one node may
+                // serve them.
                 if let (Some(absence), OperationKind::Named(name)) = (&self.absence, kind) {
                     if absence.operations.contains(name) {
                         debts.extend(self.debt_of_cluster(kind, now));
@@ -371,41 +394,45 @@ impl RecoveryRule {
     }
 
     /// Returns the debt of the whole cluster: some node must serve this kind, if any node ever did.
+    /// The debt ages only while all nodes that could serve are failing.
     fn debt_of_cluster(&self, kind: &OperationKind, now: Duration) -> Option<Debt> {
         if !self.has_served(kind) {
             return None;
         }
 
-        // If roles move, the one node that no client has asked may be the one that serves.
         let by_node = &self.accounts[kind];
         let may_any_serve =
             self.has_roles() || by_node.values().any(|it| it.baseline.has_only_refused());
-        // An empty streak stands for such a node. It is not failing, so the debt cannot age.
+        // A node has had no request for a while, and gets no probes of this kind in their place.
+        let has_lost_clients = |account: &Account| {
+            *kind != self.terms.probe && now > account.last_request + self.idle_max()
+        };
+
         let unasked = Streak::default();
         let mut streaks = Vec::new();
         for node in self.present_nodes() {
-            match by_node.get(&node) {
-                // Skip a node that has had no request for a while. Its clients may be gone, and no
-                // probe replaces them.
-                Some(account)
-                    if !may_any_serve
-                        && *kind != self.terms.probe
-                        && now > account.last_request + self.idle_max() => {}
-                Some(account) if may_any_serve || account.has_served() => {
-                    streaks.push(&account.unserved);
-                }
-                None if may_any_serve => streaks.push(&unasked),
-                _ => {}
+            let account = by_node.get(&node);
+            if may_any_serve {
+                // With roles, every node counts. One that no client has asked may be the new
+                // leader. Its streak is empty and so not failing, which keeps the debt from ageing.
+                streaks.push(account.map_or(&unasked, |it| &it.unserved));
+            } else if let Some(account) = account
+                && account.has_served()
+                && !has_lost_clients(account)
+            {
+                // Without roles, go by the nodes that have served and still get requests.
+                streaks.push(&account.unserved);
             }
         }
-        Some(self.debt(kind, None, &streaks, now))
+        let any_node = None;
+        Some(self.debt(kind, any_node, &streaks, now))
     }
 
     /// Returns the debt of each node. A node that may refuse owes only a response, and any other
     /// node owes a success.
     fn debts_of_nodes(&self, kind: &OperationKind, now: Duration) -> Vec<Debt> {
-        // With responses from only one node, nothing shows how the nodes that do not lead treat
-        // this kind.
+        // Only one node may have got this kind before the faults, perhaps the leader. It is then
+        // unknown how a follower treats it, and any node may have become one.
         if *kind != self.terms.probe && self.count_responding(kind) < 2 {
             return Vec::new();
         }
@@ -425,6 +452,8 @@ impl RecoveryRule {
         debts
     }
 
+    /// Builds a debt from the streaks of the nodes that could pay it. It is failing while all of
+    /// them are.
     fn debt(
         &self,
         kind: &OperationKind,
@@ -470,9 +499,12 @@ impl RecoveryRule {
         account.is_some_and(Account::has_responded)
     }
 
+    /// Returns whether every node served this kind before the faults, apart from occasional
+    /// refusals.
     fn is_served_everywhere(&self, kind: &OperationKind) -> bool {
-        // If nodes can redirect and each serves some probes, a refused probe only means that a node
-        // is busy.
+        // The nodes of a built-in system redirect clients to their leader, instead of refusing
+        // them. So a refused read there usually means that a node is busy. It shows a role only if
+        // a node refused all reads.
         if self.terms.can_redirect && *kind == self.terms.probe {
             return !self.baselines(kind).any(Baseline::has_only_refused);
         }

@@ -1,5 +1,8 @@
-//! The record of the user's tests in one run. They are a single command, or a *template*: a folder
-//! of commands in the form of Antithesis.
+//! Records how the user's tests went in one run, for its verdict.
+//!
+//! The tests are usually one command, which runs again and again under faults. Each time is an
+//! `Execution`. After the heal, the command runs a last time, and must pass. The tests can also be
+//! a *template*: a folder of commands in the format of the testing service Antithesis.
 
 use std::sync::Arc;
 
@@ -17,7 +20,9 @@ pub struct TestRecord {
     /// True if no `finally_` command of a template could run, because an earlier execution was
     /// killed. Such a command checks the system after all others have finished.
     pub has_skipped_finally: bool,
-    /// True if a command is given a path in the run's folder, where the nodes have their files.
+    /// True if a command is given a path in the run's folder, where the nodes have their files. A
+    /// test that never connects to a node usually makes the verdict unknown, but this one may work
+    /// through those files.
     pub knows_node_files: bool,
     pub after_heal: AfterHeal,
 }
@@ -26,21 +31,23 @@ impl TestRecord {
     /// Returns whether this failure is that of an ordinary test command which has not passed again
     /// after the heal. Such a command was not written for faults, and may fail under them.
     pub fn is_missed_recovery(&self, failed: &Execution) -> bool {
-        let is_suite = self
+        let is_ordinary_test = self
             .plan
             .with_role(TestRole::Command)
             .any(|it| it.name == failed.name);
-        self.plan.shows_recovery_only && failed.stage == TestStage::Last && is_suite
+        let may_fail_under_faults = self.plan.shows_recovery_only;
+        let is_after_heal = failed.stage == TestStage::Last;
+        is_ordinary_test && may_fail_under_faults && is_after_heal
     }
 }
 
-/// The observations of the last phase.
+/// The facts about the tests that are collected after the last heal.
 #[derive(Clone, Default)]
 pub struct AfterHeal {
     /// The evidence that the tests reached a node. `None` if the run ended earlier, a workload used
     /// the nodes too, or the tests ran in containers.
     pub contact: Option<Arc<ContactEvidence>>,
-    /// True if the later faults were left out, because the suite did not pass again after a heal.
+    /// True if the later faults were left out, because the test did not pass again after a heal.
     pub has_stopped_faults: bool,
     /// The nodes that ended during the last command of a template, and how.
     pub ended_nodes: Vec<(Node, Exit)>,

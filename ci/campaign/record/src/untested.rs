@@ -1,13 +1,21 @@
 //! Finds the operations, nodes and faults that a load has not tested so far. The load goes on while
 //! any are left. If some are still left in the end, the verdict is unknown.
 //!
-//! An operation must succeed during some fault. This rule ignores the faults under which a correct
-//! system may not serve:
+//! There are three demands:
+//!
+//! 1. Each kind of operation has taken effect (`operations_without_effect`).
+//! 2. No node has responded only with errors (`failing_nodes`).
+//! 3. Some operation has succeeded during a fault (`untested_faults`). If the user's tests are the
+//!    only clients, one of them has had a result during a fault (`faults_without_result`).
+//!
+//! The third demand applies only if the run had a fault during which a correct system can be
+//! expected to serve. These faults are not of that sort:
 //!
 //! - faults on the processes or disks of at least half of the nodes;
 //! - kills of a node that the contract needs, and among several services any fault on such a node;
-//! - `membership`, `upgrade`, `transfer` and `compact`;
-//! - any fault, if a user's protocol promises progress only with all its nodes.
+//! - any fault, if a user's protocol promises progress only with all its nodes;
+//! - `membership`, `upgrade`, `transfer` and `compact`, which may be over before the next
+//!   operation.
 
 use std::collections::BTreeSet;
 
@@ -43,8 +51,8 @@ pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMet
     if !must_every_node_serve(info, workload) {
         return Vec::new();
     }
-    // A follower refuses clients in a cluster where only one node served at a time before the
-    // faults.
+    // In some clusters only the leader serves. The meter recognises them, because only one node
+    // served at a time before the faults. The other nodes are followers, and are right to refuse.
     let followers = meter.last_responses.followers();
     let nodes = meter
         .by_node()
@@ -54,19 +62,20 @@ pub fn failing_nodes(info: &SystemInfo, workload: &WorkloadInfo, meter: &LoadMet
     failing.map(|(node, _)| *node).collect()
 }
 
-/// Returns whether this is a third-party system for which no standbys are declared.
+/// Returns whether this is a third-party system without *standbys*, which are nodes that may refuse
+/// all clients.
 pub fn must_every_node_serve(info: &SystemInfo, workload: &WorkloadInfo) -> bool {
     let Some(service) = info.client_service() else {
         return false;
     };
-    // For some kinds of system, Tribunal knows workloads in which a node may answer only with
-    // errors.
+    // A manifest declares its standbys. For Maelstrom's nodes, the workload implies them: the
+    // followers of a key-value store need not serve.
     let with_standbys = info.conventions.workloads_with_standbys;
     !service.has_standbys && !workload.has_only_tests() && !with_standbys.contains(&workload.name)
 }
 
-/// Returns the faults under which an operation could have taken effect, if none took effect under
-/// any fault. For tests without a workload, see [`faults_without_result`].
+/// Returns nothing if an operation has succeeded during any fault. Otherwise returns the faults
+/// during which one could have.
 pub fn untested_faults<'a>(
     system: &SystemPlan,
     exposure: &FaultExposure,
@@ -81,17 +90,17 @@ pub fn untested_faults<'a>(
         .collect()
 }
 
-/// Returns the faults that executions of the user's tests met, if none of these executions has a
-/// result. An execution that is still running is left out, since it may have its result after the
-/// heal.
+/// Like `untested_faults`, for the user's tests. Returns nothing if an execution of a test has met
+/// a fault and had a result. Otherwise returns the faults that executions met. An execution that is
+/// still running is left out, since it may have its result after the heal.
 pub fn faults_without_result<'a>(
     system: &SystemPlan,
     tests: &TestRecord,
     faults: &'a [FaultReport],
 ) -> Vec<&'a FaultReport> {
     let executions = || tests.executions.iter();
-    let telling = significant_faults(faults);
-    if executions().any(|execution| execution.has_result_under_fault(&telling)) {
+    let significant = significant_faults(faults);
+    if executions().any(|execution| execution.has_result_under_fault(&significant)) {
         return Vec::new();
     }
 
@@ -99,7 +108,7 @@ pub fn faults_without_result<'a>(
     let met: BTreeSet<u64> = met.map(|fault| fault.id).collect();
     let effective = faults.iter().filter(|fault| fault.effective);
     effective
-        .filter(|fault| met.contains(&fault.id) && leaves_majority(system, fault))
+        .filter(|fault| met.contains(&fault.id) && leaves_chance_to_serve(system, fault))
         .collect()
 }
 
@@ -107,7 +116,7 @@ pub fn faults_without_result<'a>(
 /// only the recovery, as the kill of a single node does.
 fn can_serve_under(system: &SystemPlan, fault: &FaultReport) -> bool {
     let is_promised = || system.serves_without(&nodes_hit(fault));
-    leaves_majority(system, fault)
+    leaves_chance_to_serve(system, fault)
         && (!fault.fault.ends_processes() || is_promised())
         && !needs_every_node(system)
 }
@@ -129,8 +138,9 @@ fn significant_faults(faults: &[FaultReport]) -> Vec<FaultReport> {
     if others.is_empty() { holds } else { others }
 }
 
-/// Returns whether this fault lasts for a while, during which most nodes run.
-fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
+/// Returns whether this fault lasts long enough for an operation, and leaves enough nodes running
+/// to serve it.
+fn leaves_chance_to_serve(system: &SystemPlan, fault: &FaultReport) -> bool {
     // Among several services, any single node may be one that all others need. So may the
     // connections between two services, whose faults hit no node.
     let hit = nodes_hit(fault);
@@ -141,8 +151,10 @@ fn leaves_majority(system: &SystemPlan, fault: &FaultReport) -> bool {
     match fault.fault.info().strikes {
         // A request to the cluster may be over before the next operation.
         FaultScope::Cluster => false,
-        // An upgrade cannot be repeated to make it last longer.
+        // An upgrade may be over as quickly. A longer load gives other faults further chances, but
+        // an upgrade cannot be repeated.
         _ if fault.fault == FaultKind::Upgrade => false,
+        // All nodes keep running under a fault of the network.
         FaultScope::Links | FaultScope::Packets => true,
         _ => 2 * hit.len() < usize::from(system.nodes),
     }
@@ -203,8 +215,8 @@ mod tests {
 
         for (has_paused, expected) in [(true, FaultKind::Pause), (false, FaultKind::HELD_LINKS)] {
             let faults = [report("held-links", true), report("pause", has_paused)];
-            let telling = Vec::from_iter(significant_faults(&faults).iter().map(|it| it.fault));
-            assert_eq!(telling, [expected]);
+            let significant = Vec::from_iter(significant_faults(&faults).iter().map(|it| it.fault));
+            assert_eq!(significant, [expected]);
         }
     }
 }

@@ -1,4 +1,6 @@
-//! Checks that the driver performs each kind of operation, and returns values as it got them.
+//! One step of `tribunal adapter check`, which tries out the user's manifest and driver. This step
+//! performs operations without any fault. It checks that each kind of operation takes effect, and
+//! that values come back as they were written.
 
 use std::collections::BTreeSet;
 
@@ -34,12 +36,14 @@ struct OperationTally {
 }
 
 impl OperationTally {
+    /// Returns whether the check has passed after `count` operations.
     fn is_complete(&self, count: usize, run: &RunState) -> bool {
-        // The user's clients need not generate every operation of their model, so the wait for them
-        // ends at `OPERATIONS_MAX`. `entry.own` is set if the user's programs define the workload.
-        let defined = run.entry.own.map_or(0, |own| own.operations().len());
-        let is_enough =
-            count >= OPERATIONS_MIN && self.succeeded.len() >= defined || count == OPERATIONS_MAX;
+        // A user's model defines kinds of operation that are not `missing` until a client sends
+        // them. Go on in the hope of seeing them all. But clients need not send each, so
+        // `OPERATIONS_MAX` is enough too.
+        let kinds_in_users_model = run.entry.own.map_or(0, |own| own.operations().len());
+        let has_seen_all_kinds = self.succeeded.len() >= kinds_in_users_model;
+        let is_enough = (count >= OPERATIONS_MIN && has_seen_all_kinds) || count == OPERATIONS_MAX;
         is_enough && self.missing.is_empty()
     }
 
@@ -85,7 +89,7 @@ impl OperationTally {
             return Ok(());
         };
 
-        let of_sizes = match plan.load.sizes {
+        let advice_on_texts = match plan.load.sizes {
             Sizes::Small => "",
             _ => {
                 ", and a long text whole. If the system stores only numbers, set `large-values = false` under [client]"
@@ -93,7 +97,7 @@ impl OperationTally {
         };
         refuse!(
             "a {f} at {} returned {value}, which no client wrote. Either the system or the driver has \
-             changed a value. A driver must return values as it received them, a number as a number{of_sizes}",
+             changed a value. A driver must return values as it received them, a number as a number{advice_on_texts}",
             node_name(node)
         )
     }
@@ -110,10 +114,13 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
         missing: plan.load.operations().map(str::to_owned).collect(),
         ..OperationTally::default()
     };
-    // Track whether the long texts that stand for large values come back intact.
+    // With `large-values = true`, the driver gets some numbers padded to long texts.
+    // `texts.doubt()` is a warning if operations with such a text have only failed.
     let mut texts = TextTally::new(plan.load.sizes, plan.seed);
-    let places = 0..run.client_plans().len();
-    let mut clients: Vec<_> = places.map(|index| run.client(index)).collect();
+    // There is one client for each node. `run.client(index)` connects to the node with that index,
+    // from 0.
+    let node_indices = 0..run.client_plans().len();
+    let mut clients: Vec<_> = node_indices.map(|index| run.client(index)).collect();
 
     for count in 0..=OPERATIONS_MAX {
         plan.load.check_own_programs()?;
@@ -129,8 +136,9 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
         }
 
         let index = count % clients.len();
-        // A lock must be released by the client that acquired it. The workload tracks locks by
-        // worker, so each client always acts as the same worker.
+        // The workload generates operations for numbered workers, and remembers which of them holds
+        // a lock. The same client must release that lock, so each client always acts as the same
+        // worker.
         let worker = index % usize::from(plan.load.concurrency);
         let untried = tally.untried_eventual_read(count, run);
         let invocation = untried.unwrap_or_else(|| run.workload().next(worker));
@@ -144,10 +152,12 @@ pub async fn check_operations(plan: &Plan, run: &RunState) -> anyhow::Result<Ste
             Completion::Ok(read) => tally.check_values(plan, &invocation.f, client.node(), read)?,
             // The client's process may still be waiting, so a new one takes over.
             Completion::Info(_) => clients[index] = run.client(index),
-            // Move on to the next node. Some workers only read, so those at followers must find the
-            // leader too. Nodes count from 1, so a node's number is the index of the next node.
+            // A follower may refuse everything, so this client moves on to the next node. The
+            // client that is at the leader already is not enough, because its worker may only read.
             Completion::Fail(_) if may_be_follower(run, client.node()) => {
-                clients[index] = run.client(client.node().into());
+                // Nodes count from 1, and indices from 0.
+                let next_node_index = usize::from(client.node());
+                clients[index] = run.client(next_node_index);
             }
             Completion::Fail(_) | Completion::Refused(_) => {}
         }
@@ -188,17 +198,17 @@ pub fn try_own_check(plan: &Plan, folder: &RunFolder) -> anyhow::Result<Option<S
 }
 
 /// Returns a value that was read but never written.
-fn find_unwritten(given: &BTreeSet<Value>, read: &Value) -> Option<Value> {
+fn find_unwritten(written: &BTreeSet<Value>, read: &Value) -> Option<Value> {
     match read {
         Value::Null => None,
-        Value::List(all) => all.iter().find_map(|one| find_unwritten(given, one)),
-        one => (!given.contains(one)).then(|| one.clone()),
+        Value::List(all) => all.iter().find_map(|one| find_unwritten(written, one)),
+        one => (!written.contains(one)).then(|| one.clone()),
     }
 }
 
-fn collect_values(given: &mut BTreeSet<Value>, asked: &Value) {
+fn collect_values(written: &mut BTreeSet<Value>, asked: &Value) {
     match asked {
-        Value::List(all) => all.iter().for_each(|one| collect_values(given, one)),
-        one => drop(given.insert(one.clone())),
+        Value::List(all) => all.iter().for_each(|one| collect_values(written, one)),
+        one => drop(written.insert(one.clone())),
     }
 }

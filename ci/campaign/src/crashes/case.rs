@@ -1,5 +1,25 @@
-//! A *case* of `tribunal crashes`: one violation together with the crash that caused it, and its
-//! description in the report.
+//! A *case* is one finding of `tribunal crashes`: a violation, with the crash that caused it. This
+//! file builds cases, compares them, and writes them into the report.
+//!
+//! That command records the *calls* of a workload: the system calls that change or sync files. It
+//! then simulates a crash before some call, and builds a *disk*, which is the files that this crash
+//! could leave. Each unsynced call has a `Fate` there: it is kept, lost, or partly kept. The nodes
+//! restart on the disk, and that recovery may be crashed a second time. A `Scenario` here is these
+//! one or two crashes.
+//!
+//! The nodes can then fail in two ways: they give a wrong response, or they *refuse* to serve at
+//! all.
+//!
+//! A `DiskModel` says what a crash can lose. Each allows more than the one before, and compares as
+//! greater:
+//!
+//! 1. `Kill` loses nothing.
+//! 2. `Ext4` loses what ext4 or XFS can lose.
+//! 3. `Zeros` can also leave zeros in place of appended data.
+//! 4. `Posix` loses whatever POSIX does not guarantee.
+//!
+//! The user chooses one (`asked`). The `model` of a crash or a case is the least one that allows
+//! its disk.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -30,23 +50,27 @@ const FILES_MAX: usize = 5;
 /// it best.
 const CALLS_OF_KILL: usize = 4;
 
-/// A problem after a restart. If `witness` is `None`, the nodes did not serve.
+/// A problem after a restart.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Violation {
     #[serde(skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub kind: Option<FailureKind>,
+    /// The problem in one sentence.
     pub says: String,
+    /// The checker's counterexample for a wrong response. `None` for a refusal.
     pub witness: Option<serde_json::Value>,
     /// All keys whose operations are known to have no valid order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub broken_keys: Vec<tribunal_histories::Value>,
-    /// A sentence about the long texts that the driver got in place of the counterexample's
-    /// numbers.
+    /// A counterexample shows values as numbers, but the driver may have got them padded to long
+    /// texts. This sentence says so.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub large_values: Option<String>,
+    /// The checker's whole explanation, as text.
     #[serde(skip)]
     pub shown: String,
-    /// True if the first restart was correct, and only the restart after another kill went wrong.
+    /// On some disks, the nodes are killed after their restart, and started again. True if only
+    /// that second start went wrong.
     #[serde(default)]
     pub is_after_second_kill: bool,
     /// True if the nodes were given less time than their limit, and did not serve in it.
@@ -68,7 +92,8 @@ pub enum CrashPhase {
 #[derive(Clone, Default, Serialize, Deserialize)]
 struct UnsafeChanges {
     calls: Vec<(Fate, String)>,
-    /// The positions in `calls` of the calls that lost a name, a size or an attribute, but no data.
+    /// The positions in `calls` of the calls whose loss affects a file's name, size or attribute,
+    /// but no data.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     lost_metadata: Vec<usize>,
     #[serde(default)]
@@ -80,7 +105,7 @@ struct UnsafeChanges {
 pub struct CrashCase {
     /// The crash in words.
     crash: String,
-    /// The position of the node that crashed.
+    /// The index of the node that crashed, from 0.
     pub node: usize,
     /// The service of that node, if the system has services.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -97,13 +122,17 @@ pub struct CrashCase {
     pub violation: Violation,
     /// The number of crashes with the same kind of violation.
     pub count: u64,
-    /// True if the case counts against the system. False if a node refuses to start on a file with
-    /// zeros in place of appended data, unless the disk model is `posix`. Also false for a refusal
-    /// after a start was crashed before any write was acknowledged.
+    /// True if the case counts against the system. A wrong response always does. A refusal does not
+    /// if it may have an `Excuse`:
+    ///
+    /// - A file has zeros in place of appended data, which many programs leave to a repair tool.
+    ///   `--disk posix` accepts no such excuse.
+    /// - A start was crashed before any write was acknowledged, so an operator could begin again.
     pub is_counted: bool,
-    /// The reason why the case is not counted, once that reason is proved.
+    /// The excuse, once it is proved: the nodes have served on a disk without that damage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub excuse: Option<Excuse>,
+    /// The folder in which `--keep-disks` has saved the disk.
     pub kept: Option<PathBuf>,
     /// True if the crash came after an acknowledged write. A refusal to start then costs data.
     #[serde(default)]
@@ -122,15 +151,17 @@ impl Violation {
 }
 
 impl UnsafeChanges {
-    /// Collects the changes that were unsynced at a crash. `asked` is the disk model that the user
-    /// chose, while `crash.model` is the strictest one that allows this disk.
+    /// Collects the calls to show for a crash: the unsynced ones, and under `--kill` the last few.
     fn at(recording: &Recording, crash: &CrashState, asked: DiskModel) -> UnsafeChanges {
         let mut calls = Vec::new();
         let mut lost_metadata = Vec::new();
         for (place, call) in recording.calls[..crash.call].iter().enumerate() {
             let is_recent = asked == DiskModel::Kill && place + CALLS_OF_KILL >= crash.call;
+            // A call's `steps` are its single changes to files, such as one for each page of a
+            // write.
+            let changes_files = !call.steps.is_empty();
             let is_unsynced = crash.unsynced.range(call.steps.clone()).next().is_some();
-            if is_unsynced || is_recent && !call.steps.is_empty() {
+            if is_unsynced || (is_recent && changes_files) {
                 let fate = fate_of(call, crash);
                 if fate != Fate::Kept && !recording.writes_data(call) {
                     lost_metadata.push(calls.len());
@@ -148,8 +179,16 @@ impl UnsafeChanges {
 
     /// Returns the end of the sentence about a power failure.
     fn describe_loss(&self) -> &'static str {
-        let count = |fate: Fate| self.calls.iter().filter(|call| call.0 == fate).count();
-        let is_last_kept = self.calls.last().is_some_and(|call| call.0 == Fate::Kept);
+        let count = |wanted: Fate| {
+            self.calls
+                .iter()
+                .filter(|(fate, _)| *fate == wanted)
+                .count()
+        };
+        let is_last_kept = self
+            .calls
+            .last()
+            .is_some_and(|(fate, _)| *fate == Fate::Kept);
         match self.calls.len() {
             all if count(Fate::Kept) == all => ", and nothing was lost",
             all if count(Fate::Lost) == all => ", and all unsynced data was lost",
@@ -178,8 +217,8 @@ impl UnsafeChanges {
             writeln!(text)?;
         }
 
-        // The lines about files do not count a lost name or size, so such a call is shown even if
-        // it is not among the last.
+        // Show the last calls. Of the earlier ones, show a few that lost a name or a size, because
+        // the lines above count only lost writes.
         let (earlier, last) = self
             .calls
             .split_at(self.calls.len().saturating_sub(CALLS_MAX));
@@ -232,11 +271,11 @@ impl CrashCase {
         }
 
         let model = scenario.model(recording);
-        // A node may have a good reason to refuse such a disk. The search tries to prove that
-        // later.
+        // The two possible excuses for a refusal; see `is_counted`. They are proved later.
         let is_before_any_write = phase != CrashPhase::Workload && last_write.is_none();
-        let may_refuse =
-            is_before_any_write || model == DiskModel::Zeros && asked != DiskModel::Posix;
+        let has_excusable_zeros = model == DiskModel::Zeros && asked != DiskModel::Posix;
+        let may_refuse = is_before_any_write || has_excusable_zeros;
+
         let (last_recording, last) = scenario.last(recording);
         let node = last_recording.calls[last.call].node;
         let stack = run.plan.system.services();
@@ -281,8 +320,10 @@ impl CrashCase {
 
     /// Returns whether two cases probably have the same cause.
     pub fn is_like(&self, other: &CrashCase) -> bool {
-        // If nothing was lost, it makes no difference which service was meant to lose it.
-        if self.service != other.service && self.model.max(other.model) != DiskModel::Kill {
+        // Losses at different services are different causes. But a crash that loses nothing is just
+        // a kill of all services.
+        let has_any_loss = self.model.max(other.model) != DiskModel::Kill;
+        if self.service != other.service && has_any_loss {
             return false;
         }
 
@@ -318,11 +359,14 @@ impl CrashCase {
     }
 
     /// Returns the size of the case, as a key that sorts the most useful case first. It prefers
-    /// cases that count, then those without an excuse, with one crash, in the strictest model, and
+    /// cases that count, then those without an excuse, with one crash, in the least disk model, and
     /// with few and early changes.
     pub fn size(&self) -> impl Ord + use<> {
         let size = self.origin.as_ref().map(|(scenario, _)| {
-            let crash = scenario.second.as_ref().map_or(&scenario.first, |it| &it.1);
+            let crash = scenario
+                .second
+                .as_ref()
+                .map_or(&scenario.first, |(_, second)| second);
             let kept = crash.unsynced.len() - crash.lost.len();
             // A disk is easy to explain if it lost few changes, or kept few.
             (crash.lost.len().min(kept), crash.call, kept)
@@ -408,11 +452,13 @@ impl CrashCase {
     }
 }
 
-/// Returns the node at a position of a recording. Positions count from 0.
+/// Returns the number of the node with this index. A recording counts its nodes from 0.
 pub fn node_at(position: usize) -> Node {
     Node::try_from(position + 1).expect("a recording has a folder for each node")
 }
 
+/// Describes a crash, as in "the power of n1 failed before sync 3 (…), and all unsynced data was
+/// lost".
 fn describe_crash(
     run: &RecordedRun,
     recording: &Recording,
@@ -420,8 +466,9 @@ fn describe_crash(
     changes: &UnsafeChanges,
 ) -> String {
     let name_at = |place: usize| node_name(node_at(recording.calls[place].node));
-    // A crash point at the sync of another service is only a marker in the recording. Describe the
-    // moment by that sync.
+    // A service can also lose power just before another service syncs. It makes no call of its own
+    // then, so the recording has a marker in its name. Skip the marker, and describe the time by
+    // the other service's sync.
     let next_call = recording.next_real_call(crash.call);
     let mut moment = describe_moment(recording, next_call, run.model);
 
@@ -445,15 +492,19 @@ fn describe_crash(
 /// Describes when a crash came: at the end of a phase, or before a call.
 fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> String {
     let call = &recording.calls[place];
-    let phase_began = recording.start_calls.filter(|start| *start <= place);
-    let earlier = phase_began.unwrap_or(0)..place;
-    let mut own = earlier.filter(|earlier| recording.calls[*earlier].node == call.node);
+    // The recording has three phases: the first start, the workload and the shutdown. `start_calls`
+    // is the number of calls in the first. After it, count only from the beginning of the workload.
+    let workload_began = recording.start_calls.filter(|start| *start <= place);
+    let earlier = workload_began.unwrap_or(0)..place;
+    let mut earlier_of_node = earlier.filter(|earlier| recording.calls[*earlier].node == call.node);
 
-    // The phases end in this order: the start, the workload, the shutdown.
     if recording.is_phase_end(place) {
-        let moment = match phase_began {
+        let moment = match workload_began {
             None => "as soon as it served",
-            Some(_) if own.any(|earlier| recording.is_phase_end(earlier)) => "after its shutdown",
+            // The workload has ended before, so this is the end of the shutdown.
+            Some(_) if earlier_of_node.any(|earlier| recording.is_phase_end(earlier)) => {
+                "after its shutdown"
+            }
             Some(_) => "at the end of the workload",
         };
         return moment.to_owned();
@@ -462,7 +513,7 @@ fn describe_moment(recording: &Recording, place: usize, asked: DiskModel) -> Str
     if asked == DiskModel::Kill {
         return format!("before `{}`", call.text);
     }
-    let syncs = own.filter(|earlier| recording.calls[*earlier].is_sync);
+    let syncs = earlier_of_node.filter(|earlier| recording.calls[*earlier].is_sync);
     format!("before sync {} (`{}`)", syncs.count() + 1, call.text)
 }
 

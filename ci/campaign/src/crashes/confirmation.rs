@@ -1,9 +1,14 @@
-//! Decides whether a violation that `tribunal crashes` has found counts, by starting the nodes on
-//! its disk again.
+//! The last step of `tribunal crashes`: confirms each violation that it has found.
 //!
-//! If a node misses a write twice on the same disk, the run is invalid. If it does so only once,
-//! the verdict is unknown. The search through the disks waits less long than the system's limits
-//! allow, and its clusters may disturb each other.
+//! The command tries many *disks*, each the files that a simulated crash leaves. To be quick, it
+//! waits less long for a restart than the system's limits allow, and runs several clusters that may
+//! disturb each other. Either can cause a false alarm. So the nodes start on the disk of each
+//! `CrashCase` again, with no other cluster running and with their full limits:
+//!
+//! - If they fail again, with a wrong response or by not serving, the case counts.
+//! - If they work, the verdict is unknown.
+//! - If there is no time for the second try, the case counts with a note. The exception is a
+//!   shortened wait that ran out, which makes the verdict unknown.
 
 use tribunal_judge::time_limit::are_checkers_stopped;
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel};
@@ -16,8 +21,7 @@ use super::scenario::Scenario;
 use super::trial::TrialCluster;
 
 impl TrialCluster {
-    /// Restarts on the disk of a case, and puts the result into the report. A violation counts only
-    /// if the same disk shows it again.
+    /// Restarts on the disk of a case, and puts the result into the report.
     pub async fn confirm(
         &mut self,
         case: CrashCase,
@@ -26,8 +30,8 @@ impl TrialCluster {
     ) -> anyhow::Result<()> {
         // A `Scenario` is the one or two crashes that led to the disk.
         let (scenario, _) = case.origin.as_ref().expect("the search found this case");
-        // A refusal to start that may have an excuse is not held against the system, so it needs no
-        // confirmation.
+        // A node may refuse to start on some disks, such as one with zeros in its log. Such a case
+        // is not held against the system, so it needs no confirmation.
         if !case.is_counted {
             report.add(case);
             return Ok(());
@@ -41,12 +45,16 @@ impl TrialCluster {
             suspects.insert(0, &intact);
         }
 
+        // Set if the last try timed out on an overloaded host.
         let mut shortage = None;
         for suspect in suspects {
             let mut disk = run.trial_disk(suspect);
-            // Forget the times so far, so that this start gets the system's full limits. Also kill
-            // the nodes after their responses, and require them to answer once more.
-            (self.slowest, disk.starts_twice) = (None, true);
+            // Some damage shows only at the next recovery. So kill the nodes after their responses,
+            // and start them again.
+            disk.starts_twice = true;
+            // Waits are shortened according to these times of earlier restarts. Forget them, to get
+            // the full limits.
+            self.slowest = None;
             self.catch_up_time = Default::default();
             let Some(restart) = self.restart_on(&disk).await? else {
                 self.add_unconfirmed(case, report);
@@ -63,6 +71,7 @@ impl TrialCluster {
             shortage = restart.failure.and_then(|failure| failure.shortage);
         }
 
+        // A checker that was stopped at the deadline has found nothing, which refutes nothing.
         if are_checkers_stopped() {
             self.add_unconfirmed(case, report);
             return Ok(());
@@ -80,7 +89,7 @@ impl TrialCluster {
         Ok(())
     }
 
-    /// Puts back a case that had no time for its second start. The case counts, unless the nodes
+    /// Puts back a case that had no time for its second try. The case counts, unless the nodes
     /// may only have been slow.
     fn add_unconfirmed(&self, case: CrashCase, report: &mut CrashReport) {
         let cause = if self.interrupt.is_signalled() {
@@ -88,7 +97,7 @@ impl TrialCluster {
         } else {
             "the time was up"
         };
-        // In an early timeout, the search stopped waiting for the nodes before the system's limit.
+        // An early timeout is a shortened wait that ran out.
         if !case.violation.is_early_timeout {
             report.note_once(format!("{cause}: a case was seen only once on its disk"));
             report.add(case);

@@ -1,10 +1,17 @@
-//! The reasons for which `tribunal crashes` may excuse a node that refuses to serve after a crash,
-//! and their proofs.
+//! Decides whether `tribunal crashes` excuses a *refusal*: a node that does not serve after a
+//! simulated crash.
 //!
-//! An excuse names some damage, and holds only if the nodes serve without it. Suppose that a disk has
-//! zeros in a file that nobody reads, and an empty file `id` that was never synced. The node refuses to
-//! start. It also refuses the *control*, which is the same disk with the data in place of the zeros. So
-//! the zeros excuse nothing, and the control is a violation of its own.
+//! The files that such a crash leaves are a *disk*. A refusal usually *counts*, which makes the
+//! verdict invalid. But a careful store may refuse some damage on purpose. For example, a file's
+//! new size can reach the disk before its data, so that a log ends in zeros.
+//!
+//! An `Excuse` names such damage. To prove it, the nodes start on a *control*, which is the same
+//! disk without that damage:
+//!
+//! - If they serve there, the zeros were the reason. The refusal is shown, but does not count.
+//! - If they fail there too, the zeros excuse nothing. Perhaps the real cause is an empty file `id`
+//!   that was never synced. The control is then a violation of its own.
+//! - If the control decides nothing, the verdict is unknown.
 
 use serde::{Deserialize, Serialize};
 use tribunal_nemesis::disk::crash::{CrashState, DiskModel, Recording};
@@ -53,23 +60,25 @@ impl Excuse {
     }
 }
 
+/// Returns the same crashes with the data in place of the zeros, as far as that is possible.
 fn without_zeros(run: &Recording, scenario: &Scenario) -> Scenario {
-    let first = run.without_zeros(&scenario.first);
+    let first_without_zeros = run.without_zeros(&scenario.first);
     let Some((recovery, second)) = &scenario.second else {
-        return Scenario::of(first);
+        return Scenario::of(first_without_zeros);
     };
 
-    // The recovery was recorded on the disk of the first crash, so that disk must stay as it is.
+    // The recovery was recorded on the files of the first crash, so those files must not change. If
+    // they have zeros, only the second crash can lose its zeros.
     let files = |crash| run.disk_after(crash).fingerprints(&run.folders);
-    let has_zeros =
-        scenario.first.model == DiskModel::Zeros && files(&first) != files(&scenario.first);
+    let has_zeros = scenario.first.model == DiskModel::Zeros
+        && files(&first_without_zeros) != files(&scenario.first);
     Scenario {
-        // If the first crash left no zeros, both versions of it leave the same files. Then take the
-        // one without zeros.
+        // A crash can be marked `Zeros` although its files have none. Take the version without that
+        // mark then, or a refusal of the control would claim the same excuse.
         first: if has_zeros {
             scenario.first.clone()
         } else {
-            first
+            first_without_zeros
         },
         second: Some((recovery.clone(), recovery.without_zeros(second))),
     }
@@ -101,8 +110,8 @@ impl CrashReport {
         self.add(refusal);
     }
 
-    /// Adds the violation that a replay of a kept disk has shown. The disk of its control was not
-    /// kept.
+    /// Adds the violation that `tribunal replay` has found on a saved disk. `kept` is the case that
+    /// was saved with it. Its control was not saved, so a replay cannot prove a new excuse.
     pub fn add_replayed(&mut self, mut kept: CrashCase, violation: Violation) {
         kept.replace_violation(violation);
         if kept.is_counted || kept.excuse.is_some() {

@@ -1,9 +1,14 @@
-//! Restarts several clusters at once for `tribunal crashes`, because most of a restart is waiting.
-//! Each cluster takes [`Job`]s from the shared search through the disks that a crash can leave. The
-//! option `--jobs` counts the clusters.
+//! Lets `tribunal crashes` work with several clusters at once, because most of a restart is
+//! waiting. `--jobs` sets their number.
+//!
+//! The command has recorded the file operations of a workload. It now restarts the nodes on many
+//! *disks*, each the files that a crash could have left. A shared `Search` hands out this work as
+//! [`Job`]s.
 //!
 //! The cluster whose workload was recorded works on the calling thread. Each other cluster has a
-//! thread with a [`PrivateMachine`], on which it finds the same paths and addresses.
+//! thread with a [`PrivateMachine`], which has its own mounts and network. There, a folder such as
+//! `job-2` is mounted over the run's folder. So all clusters see the same paths and addresses, and
+//! any of them can start on any disk.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -93,7 +98,8 @@ pub fn work_through<'run>(
 
     thread::scope(|threads| {
         let jobs = &jobs;
-        let others = (2..=count.clusters).map(|number| threads.spawn(move || jobs.help(number)));
+        let others = (2..=count.clusters)
+            .map(|number| threads.spawn(move || jobs.work_with_extra_cluster(number)));
         let others: Vec<_> = others.collect();
 
         let mut result = runtime.block_on(jobs.work(first));
@@ -147,19 +153,20 @@ impl Jobs<'_, '_> {
 
     /// Works with one more cluster on this thread. If that cluster cannot start, the others do its
     /// share.
-    fn help(&self, number: usize) -> anyhow::Result<()> {
-        let copy = self.folder.join(format!("job-{number}"));
-        let work = || match self.enter_machine(&copy) {
+    fn work_with_extra_cluster(&self, number: usize) -> anyhow::Result<()> {
+        let job_folder = self.folder.join(format!("job-{number}"));
+        let work = || match self.enter_machine(&job_folder) {
             Ok(machine) => block_on(self.start_and_work(machine))?,
             Err(error) => {
                 self.note_dropout(&error);
                 Ok(())
             }
         };
-        // Enter the private machine on a further thread. Only outside it does the copy have its own
-        // name, which is needed to remove it.
+        // Only a further thread enters the private machine. There, `job_folder` is mounted over its
+        // own parent, and so cannot be reached by its path. This thread stays outside, and can
+        // remove it afterwards.
         let joined = thread::scope(|threads| threads.spawn(work).join());
-        let _ = fs::remove_dir_all(&copy);
+        let _ = fs::remove_dir_all(&job_folder);
 
         let result = joined.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
         if result.is_err() {
@@ -168,9 +175,9 @@ impl Jobs<'_, '_> {
         result
     }
 
-    fn enter_machine(&self, copy: &Path) -> anyhow::Result<PrivateMachine> {
-        fs::create_dir(copy)?;
-        let machine = PrivateMachine::enter_copy(&self.folder, copy, self.address);
+    fn enter_machine(&self, job_folder: &Path) -> anyhow::Result<PrivateMachine> {
+        fs::create_dir(job_folder)?;
+        let machine = PrivateMachine::enter_copy(&self.folder, job_folder, self.address);
         machine.context("create namespaces")
     }
 
@@ -195,17 +202,21 @@ impl Jobs<'_, '_> {
         }
     }
 
-    /// Starts a cluster, and checks that it recovers from the recorded cluster's intact disk.
+    /// Starts a further cluster. Tests it on the disk at the end of the workload with nothing lost,
+    /// so that a broken set-up is not mistaken for a violation.
     async fn start_cluster(&self, machine: PrivateMachine) -> anyhow::Result<TrialCluster> {
         sleep(self.delay).await;
         let (run, folder) = (self.run, RunFolder::open(&self.folder)?);
         let (plan, interrupt) = (run.plan.clone(), self.interrupt.clone());
-        // A progress with a prefix prints no lines about the services.
-        let progress = RunProgress::new(Instant::now(), Some(String::new()));
+        // A cluster with a prefix for its output is one of several, and does not list its services
+        // as they start. An empty prefix is enough for that.
+        let output_prefix = Some(String::new());
+        let progress = RunProgress::new(Instant::now(), output_prefix);
         let start =
             TrialCluster::start(plan, folder, run.model, Some(machine), interrupt, progress);
         let mut cluster = start.await?;
-        // The first disk replaces the files that this start creates, so they need no recording.
+        // Stop recording this cluster's file operations. The files of its first start will be
+        // overwritten anyway.
         cluster.recorder.finish();
         cluster.await_service().await?;
         cluster.requests = self.requests.clone();

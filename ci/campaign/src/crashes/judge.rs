@@ -1,5 +1,11 @@
-//! Checks the history before a crash together with the responses after the restart, for
-//! `tribunal crashes`.
+//! Decides whether one restart in `tribunal crashes` shows a violation.
+//!
+//! The nodes were restarted on a *disk*, the files that a simulated crash leaves, and were asked to
+//! read every key. Their responses are appended to the history up to the crash, and the workload's
+//! checker checks the whole. A lost write then shows up as a stale read. Nodes that do not serve at
+//! all are a violation too.
+//!
+//! A result that proves neither is a *doubt*, which makes the verdict unknown.
 
 use tribunal_checker::Verdict;
 use tribunal_checker::checkers::Checker;
@@ -22,21 +28,25 @@ use super::report::CrashReport;
 use super::scenario::Scenario;
 use super::trial::{Restart, RestartFailure};
 
-/// Chooses the checker. It raises weak isolation levels, which would allow a read to miss an
-/// acknowledged write.
+/// Chooses a checker under which a read must see all acknowledged writes. Under a weak isolation
+/// level, a lost commit would pass as a stale read, so such a level is raised.
 fn checker(plan: &Plan) -> Option<Checker> {
-    // Weaker checkers that allow stale reads have already been refused.
+    // Keep a register model that is weaker than linearizability. Only `regular` and `safe` get this
+    // far, and both forbid stale reads. `crashes` has refused the others at its start.
     if let Judge::History(checker @ Checker::Weaker { .. }) = plan.checks.judge {
         return Some(checker);
     }
 
+    // This is the workload's default, while `plan.checks.judge` has the level that the user chose.
     let judge = plan.load.workload.judge_of_run();
     let is_strict = plan.checks.judge == judge.at_level("strict-serializable");
-    // Both levels require a read to see all acknowledged writes. With one client, transactions
-    // never overlap, so even the strictest level asks no more than that.
-    let judge = match (is_strict || plan.load.concurrency == 1, judge) {
-        (true, Judge::History(Checker::Level(_))) => judge.at_level("strict-serializable"),
-        (_, Judge::History(Checker::Level(_))) => judge.at_level("strong-snapshot-isolation"),
+    // Use strict serializability if the system promises it. With one client, transactions never
+    // overlap, so any system can meet it. Otherwise use strong snapshot isolation, which also
+    // forbids stale reads.
+    let can_be_strict = is_strict || plan.load.concurrency == 1;
+    let judge = match judge {
+        Judge::History(Checker::Level(_)) if can_be_strict => judge.at_level("strict-serializable"),
+        Judge::History(Checker::Level(_)) => judge.at_level("strong-snapshot-isolation"),
         _ => judge,
     };
     match judge {
@@ -45,9 +55,10 @@ fn checker(plan: &Plan) -> Option<Checker> {
     }
 }
 
-/// Returns whether the dequeues that the crash cut off can have taken all elements that are missing
-/// from the emptied queues. A correct queue removes an element before it responds, so it can leave
-/// such disks. Any other dequeue without a response leaves a doubt.
+/// Returns whether the crash explains all elements that are missing from the emptied queues. A
+/// correct queue removes an element before it responds. If the crash comes in between, the element
+/// is gone, although no client has received it. A dequeue that lost its response in any other way
+/// leaves a doubt.
 fn does_crash_explain_missing(history: &History) -> anyhow::Result<bool> {
     let mut strict = history.clone();
     // Treat dequeues that ended with an unknown outcome as failed. Those that the crash cut off
@@ -110,9 +121,10 @@ impl CrashReport {
             shortage,
         } = restart.failure.as_ref()?;
 
-        // The harness refuses io_uring and asynchronous I/O, whose writes it cannot record. Such a
-        // refusal may be the cause. But if it is in the notes, the node has served in spite of it
-        // before.
+        // The harness makes io_uring and asynchronous I/O fail, because it cannot record their
+        // writes. That may be why the node did not serve. But if the same happened during the
+        // recording, the report has it as a note already. The node served then, so it can do
+        // without these calls.
         if let Some(refusal) = restart.refusal
             && !self.notes.iter().any(|note| note == refusal)
         {
@@ -142,6 +154,7 @@ impl CrashReport {
         })
     }
 
+    /// Checks the history `before` the crash together with the clients' events `after` the restart.
     pub fn judge_answers(
         &mut self,
         plan: &Plan,
@@ -180,8 +193,8 @@ impl CrashReport {
         }))
     }
 
-    /// Keeps the first reason why a checker could not decide. A disk whose checker was stopped
-    /// counts as untried instead.
+    /// Keeps the first doubt. A checker that was stopped by the deadline or Ctrl-C leaves none: its
+    /// disk is reported as not tried.
     fn add_doubt(&mut self, reason: Option<String>) {
         if self.unknown.is_none() && !are_checkers_stopped() {
             self.unknown = reason;
@@ -199,9 +212,9 @@ impl CrashReport {
         let Some(checker) = checker(plan) else {
             return Ok(None);
         };
-        // The `None`s keep the history's own meaning of nil, and leave the algorithm to the
-        // checker.
-        let judged = checker.judge(all, None, None, plan.checks.limits());
+        // Keep the history's own meaning of nil, and leave the algorithm to the checker.
+        let (meaning_of_nil, algorithm) = (None, None);
+        let judged = checker.judge(all, meaning_of_nil, algorithm, plan.checks.limits());
         plan.load.check_own_programs()?;
         let judged = judged.map_err(|error| history::misfit_error(&error, all))?;
 
@@ -217,12 +230,10 @@ impl CrashReport {
             ),
             None => (None, judged.about.clone(), Anomalies::default()),
         };
-        // An undecided check is a doubt, unless dequeues that the crash cut off explain it.
-        if judged.reason.is_some()
-            && has_final_reads
-            && !(matches!(checker, Checker::Drained | Checker::Delivered(_))
-                && does_crash_explain_missing(all)?)
-        {
+        // An undecided check is a doubt, unless it is about a queue and the crash explains it.
+        let is_undecided = judged.reason.is_some();
+        let is_queue = matches!(checker, Checker::Drained | Checker::Delivered(_));
+        if is_undecided && has_final_reads && !(is_queue && does_crash_explain_missing(all)?) {
             self.add_doubt(judged.reason);
         }
         Ok(judged.witness.map(|(witness, shown)| Violation {

@@ -1,7 +1,13 @@
-//! The run whose crashes `tribunal crashes` tries, and the disk that each of them leaves.
+//! The result of the first phase of `tribunal crashes`, and the input of the second.
 //!
-//! A *crash point* is the position of the recorded system call before which a crash comes. A
-//! [`Scenario`] here is one crash, and perhaps a second during the recovery from it.
+//! The first phase runs a short workload, and records each *call*: a system call that changes or
+//! syncs a file. The second phase simulates power failures. It picks a call, builds the files that
+//! a crash just before that call could have left, restarts the nodes on this *disk*, and checks
+//! their responses. One such restart is a *trial*.
+//!
+//! A [`Scenario`] here is not a script of faults. It describes the crash of one trial: the call,
+//! and the unsynced changes that are lost. It may add a second crash during the recovery from the
+//! first.
 
 use std::time::{Duration, Instant};
 
@@ -15,68 +21,87 @@ use super::trial::{FIRST_START_WAIT_FACTOR, TrialDisk, WAIT_FACTOR};
 
 /// A run's history and its file operations, from which the disk of each crash is built.
 pub struct RecordedRun {
+    /// The options of the run, such as its system, workload and seed.
     pub plan: Plan,
-    /// The disk model, which says what a crash can leave of unsynced changes.
+    /// The rules for which unsynced changes a crash can lose.
     pub model: DiskModel,
+    /// The calls of all nodes, in order.
     pub recording: Recording,
+    /// The clients' operations during the workload.
     pub history: History,
-    /// The nodes whose crashes are tried, in the order of their turns.
+    /// The groups of nodes whose crashes are tried. The trials go through the groups in this order.
     pub targets: Vec<DiskTarget>,
     /// The moment from which the history counts its times.
     pub started: Instant,
-    /// The last crash point of the workload, as a position among the recorded calls.
+    /// The index in `recording.calls` at which the workload ends. The shutdown comes after it.
     pub last_call: usize,
-    /// The time until the nodes served for the first time.
+    /// The time that the nodes took to start and serve, before the workload.
     pub first_start: Duration,
 }
 
-/// The nodes of one service, which lose power one at a time.
+/// A group of nodes whose crashes are tried, usually one service. A crash hits one of these nodes.
 pub struct DiskTarget {
-    /// The name of the service, or of the single node that was asked for. `None` for a system
+    /// The name of the service, or of the single node that the user chose. `None` for a system
     /// without services.
     pub name: Option<String>,
-    /// The positions of the nodes.
+    /// The indices of the nodes, from 0.
     pub nodes: Vec<usize>,
 }
 
 impl RecordedRun {
-    /// Returns the positions of the nodes of each target.
+    /// Returns the `nodes` of each target.
     pub fn target_nodes(&self) -> Vec<Vec<usize>> {
         self.targets.iter().map(|it| it.nodes.clone()).collect()
     }
 
-    /// Plans the crashes during the workload and the shutdown, for these groups of nodes.
+    /// Returns an iterator over the crashes to try during the workload and the shutdown. Only the
+    /// nodes in `groups` crash.
     pub fn plan_crashes(&self, groups: &[Vec<usize>]) -> CrashPlan<'_> {
         CrashPlan::new(&self.recording, self.model, self.plan.seed).for_groups(groups)
     }
 
+    /// Builds the disk that `scenario` leaves, with the instructions for its trial.
     pub fn trial_disk(&self, scenario: &Scenario) -> TrialDisk {
-        let (recording, crash) = scenario.last(&self.recording);
-        let own = self.plan.load.workload.own;
-        let lagging_model = own.and_then(|own| own.model_with_lagging_reads());
+        // A second crash refers to the calls of the recovery, which has its own recording.
+        let (last_recording, last_crash) = scenario.last(&self.recording);
+
+        // A user's own workload may have a model that allows stale reads. An old value right after
+        // the restart then proves no loss. So the trial gets the history before the crash, and
+        // repeats its reads until they have caught up with that history.
+        let user_workload = self.plan.load.workload.own;
+        let lagging_model = user_workload.and_then(|it| it.model_with_lagging_reads());
+        let reads_may_lag = lagging_model.is_some();
+
+        // The trial waits for the nodes this many times as long as the slowest restart so far. If
+        // the crash came before the cluster had ever served, nothing was acknowledged yet. A
+        // timeout may then be excused, so a shorter wait is enough.
+        let wait_factor = if scenario.is_in_first_start(&self.recording) {
+            FIRST_START_WAIT_FACTOR
+        } else {
+            WAIT_FACTOR
+        };
+
         TrialDisk {
             image: scenario.disk(&self.recording),
-            // If reads may lag, the restart waits until they catch up with this history.
-            before: lagging_model.map(|_| self.history_before(scenario)),
-            node: recording.calls[crash.call].node,
-            // A recovery that leaves half a call in place can hide later writes. Only a second
-            // start shows that.
+            before: reads_may_lag.then(|| self.history_before(scenario)),
+            node: last_recording.calls[last_crash.call].node,
+            // Suppose that the crash leaves half a record in a log, and the node appends new
+            // records behind it. The node serves correctly, but its next recovery may stop at the
+            // broken record and lose the new ones. Only a second start shows that.
             starts_twice: scenario.has_partial_call(&self.recording),
-            // The wait for the nodes is this multiple of the longest restart so far.
-            wait_factor: if scenario.is_in_first_start(&self.recording) {
-                FIRST_START_WAIT_FACTOR
-            } else {
-                WAIT_FACTOR
-            },
+            wait_factor,
         }
     }
 
+    /// Returns the history up to the first crash of `scenario`. Operations without a response by
+    /// then stay open.
     pub fn history_before(&self, scenario: &Scenario) -> History {
         let call = &self.recording.calls[scenario.first.call];
         history_until(&self.history, call, self.started)
     }
 
-    /// Returns the scenario of a crash at the end of the workload, with nothing lost.
+    /// Returns the mildest scenario: a crash at the end of the workload, with nothing lost. The
+    /// second phase tries this first, to see that the nodes can restart at all.
     pub fn intact(&self) -> Scenario {
         Scenario::of(CrashState::with_nothing_lost(self.last_call))
     }

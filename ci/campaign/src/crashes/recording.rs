@@ -1,9 +1,14 @@
-//! Performs the workload of `tribunal crashes`, and records the system calls with which the nodes
-//! change their files. The same [`TrialCluster`] is later restarted on the disks that crashes
-//! leave.
+//! The first half of `tribunal crashes`: performs a short workload, and records the *calls*, the
+//! system calls with which the nodes change or sync their files. The result is a `RecordedRun`.
+//! From it, the second half builds the *disks*, the files that a crash could have left, and
+//! restarts the same [`TrialCluster`] on them.
 //!
-//! A *crash point* is the position of a call before which a node may crash. A call's *steps* are
-//! the single changes that it makes. `self.model` is the disk model.
+//! A recording has three phases: the first start, the workload, and the shutdown. A *crash point*
+//! is a position in it at which a node may crash.
+//!
+//! After the workload and after the shutdown, the recorder compares the real files with those that
+//! its calls would give. If they differ, it has missed a change, and disks that are built from the
+//! recording would be wrong.
 
 use std::fs::File;
 use std::ops::Range;
@@ -55,7 +60,8 @@ impl TrialCluster {
         };
         report.writes = writes;
 
-        // The result is the number of calls so far, or the path of a change that no call explains.
+        // The result is the number of calls so far, or the path of a file that differs from the
+        // recording.
         let workload_calls = self.recorder.end_phase()?;
         let history = self.take_history();
         history.write(File::create(self.folder.absolute().join(WORKLOAD))?)?;
@@ -69,6 +75,7 @@ impl TrialCluster {
             return Ok(None);
         }
 
+        // Choose the services or nodes that will lose power.
         let system = &self.plan.system;
         targets::add_crash_points(system, self.model, &mut recording);
         let targets = match targets::choose(system, &options.targets, &recording, report) {
@@ -93,7 +100,6 @@ impl TrialCluster {
             report.unknown = Some(why);
         }
 
-        // The checker may also have left a doubt.
         if report.unknown.is_some() {
             return Ok(None);
         }
@@ -109,6 +115,7 @@ impl TrialCluster {
             Some(event) = self.running.exits.recv() => {
                 let why = format!("{} {} before any crash", node_name(event.node), event.exit);
                 let why = usage(live.with_log_tail(event.node, &why));
+                // Mention it if the harness has blocked io_uring, which may be the cause.
                 Err(with_refusal(why, &self.recorder))
             }
             () = self.interrupt.wait() => {
@@ -125,8 +132,9 @@ impl TrialCluster {
         History::new(self.header.clone(), self.events.try_iter().collect())
     }
 
-    /// Stops the nodes, and ends the recording. If only the first `complete_calls` calls explain
-    /// their disk, the shutdown is left out.
+    /// Stops the nodes, and ends the recording. `complete_calls` is the number of calls until the
+    /// end of the workload, if none was missed. If a change is missed only during the shutdown, the
+    /// recording is cut back to these.
     async fn record_shutdown(&self, complete_calls: Option<usize>) -> anyhow::Result<Recording> {
         self.stop().await;
         let all_calls = self.recorder.end_phase()?;
@@ -140,7 +148,8 @@ impl TrialCluster {
         Ok(recording)
     }
 
-    /// Returns the reason, if any, why the crashes of this run would prove nothing.
+    /// Returns the reason, if any, why the crashes of this run would prove nothing. Also checks the
+    /// history, which sets `report.unknown` if the checker cannot decide.
     fn why_unusable(
         &self,
         run: &RecordedRun,
@@ -156,6 +165,7 @@ impl TrialCluster {
         }
 
         let after_start = &run.recording.calls[run.recording.start_calls.unwrap_or(0)..];
+        // A call's `steps` are its changes to files.
         if after_start.iter().all(|call| call.steps.is_empty()) {
             let why = "no node changed a file in its {data} folder, so there is no disk to try";
             return Ok(Some(why.to_owned()));
@@ -196,11 +206,12 @@ impl TrialCluster {
     }
 }
 
-/// Returns the last crash point of the workload. The workload is the first phase that ends, and its
-/// end has a crash point for each node.
+/// Returns the last crash point of the workload. The end of the workload and that of the shutdown
+/// each have one marker for each node, so this is the last of the first group.
 fn find_end_of_workload(recording: &Recording) -> usize {
+    let node_count = recording.folders.len();
     let mut ends = (0..recording.calls.len()).filter(|call| recording.is_phase_end(*call));
-    let last = ends.nth(recording.folders.len() - 1);
+    let last = ends.nth(node_count - 1);
     last.expect("the workload has ended")
 }
 
@@ -220,8 +231,8 @@ fn describe_unrecorded_change(path: &Path, recording: &Recording) -> String {
     format!("{path} changed in a way that was not recorded{before}, so no disk can be built")
 }
 
-/// Performs writes, and runs each maintenance command once between them. Returns the number of
-/// writes that took effect.
+/// Performs `wanted` writes in equal parts, with one of the manifest's maintenance commands between
+/// each two parts. Returns the number of writes that took effect.
 async fn perform_workload(live: &LiveCluster, clients: u16, wanted: u32) -> anyhow::Result<u32> {
     let names = live.maintenance.names();
     let (parts, mut done) = (names.len() as u32 + 1, 0);

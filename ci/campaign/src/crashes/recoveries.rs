@@ -1,9 +1,18 @@
-//! Chooses which recoveries `tribunal crashes` crashes a second time, and hands out their disks in
-//! turns.
+//! Lets `tribunal crashes` crash the nodes while they start, and not only during the workload.
 //!
-//! A *disk* is the set of files that a crash leaves. A *recovery* is the start of the nodes on the
-//! disk of a first crash. A *crash point* is a position between system calls at which a node may
-//! crash.
+//! A simulated crash leaves a set of files, called a *disk*. The start of the nodes on that disk is
+//! a *recovery*. It changes files too, so a second crash can interrupt it. A `Scenario` here is a
+//! first crash and perhaps such a second one.
+//!
+//! 1. `offer` gets each first crash that the nodes have survived, and queues one of each
+//!    `CrashKind`.
+//! 2. `next_job` asks for the file operations of that recovery to be recorded.
+//! 3. `add_recorded` plans crashes at that recording's *crash points*, the positions between its
+//!    system calls.
+//! 4. `next_job` hands out their disks. The recoveries take turns, so that each gets some of the
+//!    time.
+//!
+//! The very first start, on empty folders, is in the same queue. It is recorded already.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
@@ -12,13 +21,13 @@ use tribunal_nemesis::disk::crash::{CrashPlan, CrashState, DiskModel, Recording}
 
 use super::scenario::{Fate, Scenario, fate_of, without_digits};
 
-/// The number of disks of one start beyond the first of each crash point. A crash point with seven
-/// unsynced changes can then lose or keep each change by itself, in every way that is tried. Time
-/// is still left for other recoveries.
+/// A recovery gets one disk for each crash point, and this many more. A crash point has several
+/// disks for each unsynced change, such as one that loses only it and one that keeps only it. This
+/// number covers all of them for a point with seven changes, and leaves time for other recoveries.
 const MORE_DISKS: usize = 50;
 
-/// The most disks of one start, since they all wait in memory. `initdb` has a thousand crash points
-/// by itself.
+/// The most disks of one recovery or first start, since they all wait in memory. `initdb` has a
+/// thousand crash points by itself.
 const DISKS_MAX: usize = 256;
 
 /// The number of parts into which the workload is divided. Each kind of crash gets a recovery in
@@ -33,7 +42,8 @@ pub enum RecoveryJob {
     Try(Scenario),
 }
 
-/// A start in the queue: a recovery that must still be recorded, or the disks that are left to try.
+/// A place in the queue: a recovery that must still be recorded, or the disks that are left to try
+/// for one.
 enum Turn {
     Unrecorded(CrashState),
     Disks(VecDeque<Scenario>),
@@ -42,11 +52,13 @@ enum Turn {
 /// The features that two crashes share if their recoveries probably do the same.
 #[derive(PartialEq, Eq, Hash)]
 struct CrashKind {
+    /// The call that the crash prevented. Digits are removed from all calls here, so that offsets
+    /// and sizes make no difference.
     next_call: String,
     /// The kinds of unsynced calls, each with its fate: kept, lost, or partly kept.
     unsynced: BTreeSet<(String, Fate)>,
     /// True if only the second half of a write is on the disk.
-    has_torn_start: bool,
+    has_only_end_of_write: bool,
     /// The part of the workload that the crash is in. The same calls meet other data in each part.
     part: usize,
 }
@@ -69,12 +81,13 @@ impl CrashKind {
             }
         }
 
-        let start = run.start_calls.unwrap_or(0);
+        let first_workload_call = run.start_calls.unwrap_or(0);
         CrashKind {
             next_call: without_digits(&run.calls[crash.call].text),
             unsynced,
-            has_torn_start: crash.has_torn_start(),
-            part: WORKLOAD_PARTS * (crash.call - start) / (run.calls.len() - start),
+            has_only_end_of_write: crash.has_torn_start(),
+            part: WORKLOAD_PARTS * (crash.call - first_workload_call)
+                / (run.calls.len() - first_workload_call),
         }
     }
 }
@@ -93,7 +106,7 @@ impl Recoveries {
     /// Queues crashes of the very first start, which creates the nodes' files.
     pub fn add_first_start(&mut self, run: &Recording) {
         let plan = CrashPlan::of_start(run, self.model, self.seed).for_groups(&self.groups);
-        let disks = first_disks(plan).map(Scenario::of);
+        let disks = limit_crashes(plan).map(Scenario::of);
         self.turns.push_back(Turn::Disks(disks.collect()));
     }
 
@@ -108,7 +121,7 @@ impl Recoveries {
     pub fn add_recorded(&mut self, first: &CrashState, recovery: Recording) {
         let recovery = Arc::new(recovery);
         let plan = CrashPlan::new(&recovery, self.model, self.seed).for_groups(&self.groups);
-        let disks = first_disks(plan).map(|second| Scenario {
+        let disks = limit_crashes(plan).map(|second| Scenario {
             first: first.clone(),
             second: Some((Arc::clone(&recovery), second)),
         });
@@ -148,7 +161,9 @@ impl Recoveries {
     }
 }
 
-fn first_disks(plan: CrashPlan<'_>) -> impl Iterator<Item = CrashState> {
+/// Returns the crashes of a plan that there is time for. A plan begins with one crash for each of
+/// its points.
+fn limit_crashes(plan: CrashPlan<'_>) -> impl Iterator<Item = CrashState> {
     let count = (plan.points + MORE_DISKS).min(DISKS_MAX);
     plan.take(count)
 }

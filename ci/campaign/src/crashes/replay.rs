@@ -1,4 +1,9 @@
-//! Restarts the nodes on a disk that `tribunal crashes` has kept, for `tribunal replay`.
+//! `tribunal replay DIR/disk-1`: checks one finding of `tribunal crashes` again, for example after
+//! a fix.
+//!
+//! A *disk* is the nodes' files after a simulated crash. With `--keep-disks`, `crashes` saves each
+//! disk that showed a violation, with the history up to its crash. A replay starts the nodes on
+//! those files, sends the same requests as then, and checks the responses against that history.
 
 use std::fmt::Display;
 use std::fs;
@@ -60,6 +65,7 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
         image,
     } = KeptFolder::read(kept_in)?;
     let plan = enter_network(plan)?;
+    // Ask for the right to give the nodes a new boot id, as a real power failure would.
     let rights = PrivateMachine::obtain_rights();
 
     let setup = CrashSetup {
@@ -75,15 +81,21 @@ pub fn replay(kept_in: &Path, out: Option<&Path>, times: u32) -> anyhow::Result<
         image,
         before: Some(before.clone()),
         node: kept.case.node,
+        // Some damage shows only at the next recovery, so kill the nodes after their responses and
+        // start them again.
         starts_twice: true,
+        // The first start gets the system's full limit. Later ones get this many times as long as
+        // the slowest so far.
         wait_factor: WAIT_FACTOR,
     };
 
     setup.with_cluster("stopping the nodes", |runtime, cluster, mut report| {
-        let refusal = cluster.recorder.refusal();
-        report.notes.extend(refusal.map(str::to_owned));
+        // Note it if a node has asked for io_uring, which the harness blocks.
+        let blocked_calls_note = cluster.recorder.refusal();
+        report.notes.extend(blocked_calls_note.map(str::to_owned));
         // A replay builds no new disks, so it needs no recording.
         cluster.recorder.finish();
+        // The writes and reads that follow each start.
         cluster.requests = kept.requests;
 
         for _ in 0..times {
@@ -115,7 +127,8 @@ fn prepare_folder(
         RunFolder::open(&kept.run)?
     } else {
         let out = out.unwrap_or(Path::new(OUT));
-        RunFolder::create_named(out, &plan.system.info.name, BY_CRASHES)?
+        let name_suffix = BY_CRASHES;
+        RunFolder::create_named(out, &plan.system.info.name, name_suffix)?
     };
 
     let _ = fs::remove_dir_all(folder.absolute().join("nodes"));

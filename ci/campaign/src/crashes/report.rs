@@ -1,10 +1,17 @@
 //! The report of `tribunal crashes`: the violations, grouped by their likely cause, with the
 //! smallest case of each group.
 //!
+//! The command simulates crashes at *crash points*, which are positions between the nodes' system
+//! calls. It restarts the nodes on each *disk*, the files that a crash can leave. A `DiskModel`
+//! says what a crash can lose: `Kill` nothing, `Ext4` what that file system can, and `Posix` even
+//! more.
+//!
 //! A *case* is a violation with the crash that caused it. A smaller case is easier to understand:
-//! see [`CrashCase::size`]. A *crash point* is a position between system calls at which a node may
-//! crash. A *refusal* is a case in which the nodes did not serve. A refusal that may have an excuse
-//! is not counted.
+//! see [`CrashCase::size`]. A case that `is_counted` makes the verdict invalid. The others are
+//! nodes that refuse to start for what may be a good reason, such as a log that ends in zeros.
+//!
+//! Even counted cases give only the verdict unknown if the system does not claim to survive their
+//! crash; see `apply_contract`.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -57,7 +64,7 @@ pub struct CrashReport {
     pub first_start_crashes: u64,
     /// The number of clusters that restarted at the same time.
     pub jobs: u64,
-    /// True if a note already says that one of the additional clusters of `--jobs` failed.
+    /// True if a note already says that one of those clusters could not start.
     #[serde(skip)]
     pub has_dropout: bool,
     /// True if every disk was tried that one crash can leave in the disk model.
@@ -67,10 +74,10 @@ pub struct CrashReport {
     untried: Option<Untried>,
     pub cases: Vec<CrashCase>,
     pub notes: Vec<String>,
-    /// The fault that the system's contract excludes, if that excuses the violations.
+    /// The fault that the violations need, if the system does not claim to survive it.
     #[serde(skip_serializing_if = "Option::is_none")]
     beyond_contract: Option<String>,
-    /// True if the contract excludes only the loss of power, and not the kill that comes with it.
+    /// True if a system without named services claims to survive a kill of all its nodes.
     #[serde(skip)]
     survives_kills: bool,
     /// The positions of the nodes whose services do not claim to survive a power failure.
@@ -89,13 +96,14 @@ pub struct ServiceCoverage {
     pub all_crash_points: usize,
 }
 
-/// Returns the fault of a crash that a system's contract excludes, if there is one.
+/// A crash is a kill of all nodes, and unless `model` is `Kill`, also a power loss. Returns the one
+/// of these faults that the system does not claim to survive, if any.
 fn find_excluded_fault(system: &SystemPlan, model: DiskModel) -> Option<FaultKind> {
+    // For each kind of fault, the number of nodes on which the contract allows it.
     let budget = system.fault_budget();
     if model != DiskModel::Kill && budget.of(FaultKind::PowerLoss) == 0 {
         return Some(FaultKind::PowerLoss);
     }
-    // A crash kills all nodes at once.
     if budget.of(FaultKind::Kill) < system.nodes.into() {
         return Some(FaultKind::Kill);
     }
@@ -122,6 +130,9 @@ impl CrashReport {
         report
     }
 
+    /// Notes which faults the system does not claim to survive. With one contract, that holds for
+    /// all cases. With named services, a case depends on the contract of the service that lost
+    /// power, so those go into `excluded_nodes`.
     fn read_contracts(&mut self, system: &SystemPlan, model: DiskModel) {
         if system.info.stack().is_none() {
             self.beyond_contract = find_excluded_fault(system, model).map(|it| it.to_string());
@@ -142,8 +153,10 @@ impl CrashReport {
         }
     }
 
-    /// Decides whether the contract excuses the violations. An excluded loss of power excuses no
-    /// violation that also occurs with nothing lost.
+    /// Settles `beyond_contract`, once the cases are known.
+    ///
+    /// A system may claim to survive kills, but not power losses. If a case lost no data, then a
+    /// kill is enough to cause it, and the system has broken its contract after all.
     fn apply_contract(&mut self) {
         let needs_no_loss = |case: &CrashCase| case.is_counted && case.model == DiskModel::Kill;
         if self.survives_kills && self.cases.iter().any(needs_no_loss) {
@@ -153,8 +166,8 @@ impl CrashReport {
         }
     }
 
-    /// Describes the fault that excuses the violations, if all of them need a power loss of a
-    /// service whose contract excludes it.
+    /// Returns a text such as `power-loss of db`, if every counted case needs a power loss of a
+    /// service that does not claim to survive one.
     fn find_excluded_loss(&self) -> Option<String> {
         let mut services = BTreeSet::new();
         for case in self.cases.iter().filter(|it| it.is_counted) {
@@ -232,17 +245,23 @@ impl CrashReport {
         self.show_verdict(&mut text, verdict, reason.as_deref())?;
 
         let output = CliOutput::new("crashes", verdict, reason, began.elapsed(), self);
-        // A replay records no writes, and must not overwrite the report of its run. A run whose
-        // time was up before its writes has `untried` set instead.
-        if output.own.writes > 0 || output.own.untried.is_some() {
+        // A replay must not overwrite the report of its run.
+        if !output.own.is_replay() {
             let json = serde_json::to_string_pretty(&output)?;
             write(&output.own.run.join(CRASHES), &json)?;
         }
         output.print(format, |_| text)
     }
 
+    /// Returns whether this is the report of `tribunal replay`, which records no writes. A run
+    /// whose time was up before its writes has none either, but has `untried` set.
+    fn is_replay(&self) -> bool {
+        self.writes == 0 && self.untried.is_none()
+    }
+
     fn show_findings(&self, text: &mut String) -> fmt::Result {
-        // A replay records no writes. It is about one disk, so it has room for the details.
+        // Only a replay has a case but no writes. It is about one disk, so it has room for the
+        // details.
         let is_detailed = self.writes == 0;
         for case in &self.cases {
             case.show(text, is_detailed)?;

@@ -1,8 +1,11 @@
-//! The crashes that lead to one disk in `tribunal crashes`. A *scenario* here is not a script of
-//! faults.
+//! Describes the simulated crashes of `tribunal crashes`. A `Scenario` here is not a script of
+//! faults. It is the one or two crashes that lead to one *disk*, the files on which the nodes then
+//! restart.
 //!
-//! Each recorded system call consists of *steps*, its single changes to files. A crash state lists
-//! the unsynced steps that are `lost`.
+//! A `Recording` lists the nodes' system calls. Each call consists of numbered *steps*, its single
+//! changes to files, such as one for each page of a write. A `CrashState` names the call before
+//! which the crash comes, and the steps that are `lost`. One step can also be `torn`, so that only
+//! half of it reaches the disk.
 
 use std::fmt;
 use std::sync::Arc;
@@ -39,7 +42,8 @@ impl Scenario {
         recording.disk_after(crash)
     }
 
-    /// Returns the strictest disk model that allows all crashes of the scenario.
+    /// Returns the least disk model that allows both crashes. A greater model allows more losses:
+    /// `Kill` none, and `Posix` the most.
     pub fn model(&self, run: &Recording) -> DiskModel {
         self.first.model.max(self.last(run).1.model)
     }
@@ -49,12 +53,16 @@ impl Scenario {
         self.first.call < run.start_calls.unwrap_or(0)
     }
 
-    /// Returns whether only a part of some call is on the disk. A recovery that leaves this part in
-    /// place can hide the writes after it.
+    /// Returns whether only a part of some call is on the disk, such as half a record in a log.
+    ///
+    /// A node may recover from that, and append new records behind the broken one. Its next
+    /// recovery then stops at the broken record, and loses the new ones. So the nodes are started
+    /// twice on such a disk.
     pub fn has_partial_call(&self, run: &Recording) -> bool {
         let (recording, crash) = self.last(run);
         let is_partial = |call: &RecordedCall| {
-            (1..call.steps.len()).contains(&crash.lost.range(call.steps.clone()).count())
+            let lost_steps = crash.lost.range(call.steps.clone()).count();
+            (1..call.steps.len()).contains(&lost_steps)
         };
         crash.torn.is_some() || recording.calls.iter().any(is_partial)
     }

@@ -1,14 +1,25 @@
-//! Decides which disk `tribunal crashes` tries next, and checks the restarts. All clusters share
-//! one [`Search`].
+//! Decides which crash `tribunal crashes` tries next, and collects the results. This `Search` has
+//! nothing to do with the model checker.
 //!
-//! A *crash point* is a position between system calls at which a node may crash. Each crash point
-//! gets one disk first. After that, further disks of the workload take turns with crashes of
-//! recoveries. Crashes that leave the same disk share one restart, but each is judged against its
-//! own history: a disk without `x = 1` is right before that write was acknowledged, and wrong after
-//! it.
+//! The command has recorded the system calls of a workload. A *crash point* is a position between
+//! them. A crash there can leave many *disks*, which are sets of files that differ in the unsynced
+//! changes that they lose. Several copies of the cluster call `next_job`, restart on a disk, and
+//! report back. The order is:
 //!
-//! A node that refuses to serve may have an [excuse](super::excuses). Its *control*, the same disk
-//! without the excused damage, comes before all other disks, even if the search has had its time.
+//! 1. One disk for each crash point.
+//! 2. Then, in turns, further disks of those points, and second crashes during the recovery from a
+//!    first. A `Scenario` here is such a first crash, with or without a second.
+//! 3. At any time and before all else, a *control*. A node may refuse to start on purpose, for
+//!    example on a log that ends in zeros. The control is the same disk without that damage. If the
+//!    node serves there, its refusal is [excused](super::excuses). Controls are tried even after
+//!    the time is up.
+//!
+//! Crashes that leave the same disk share one restart, but each is checked against its own history:
+//! a disk without `x = 1` is right before that write was acknowledged, and wrong after it.
+//!
+//! A violation becomes a `CrashCase` in the report. It `is_counted` unless it is a refusal that may
+//! be excused. After the search, each counted case is *confirmed* by another try, so the search
+//! leaves time for that.
 
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
@@ -38,11 +49,12 @@ const UNRECORDED_RECOVERY: &str =
 /// The time limit for counting the crashes that are left. A plan can have millions.
 const COUNTING_TIME: Duration = Duration::from_millis(300);
 
-/// The number of starts to reserve for confirming a case: two disks with two starts each, and as
-/// many again as a margin.
+/// The number of starts to reserve for confirming a case. That tries the crash with and without its
+/// losses, and starts the nodes twice on each disk. The other four are a margin.
 const STARTS_TO_CONFIRM: u32 = 8;
 
-/// The number of starts to reserve for proving an excuse: two each for the refusal and its control.
+/// The number of starts to reserve for one more refusal and its control. Each of their disks may
+/// need two starts.
 const STARTS_TO_PROVE: u32 = 4;
 
 /// The times by which a search decides when to end.
@@ -50,6 +62,7 @@ pub struct SearchTimes {
     /// The start of the command.
     pub began: Instant,
     /// The time after which the search ends, if it has found a violation or begun each crash point.
+    /// Zero under `--one-round`.
     pub enough: Duration,
     /// The end of `--for`, if it was given.
     pub deadline: Option<Instant>,
@@ -58,6 +71,7 @@ pub struct SearchTimes {
     pub restart_limit: Duration,
 }
 
+/// The next piece of work for one cluster.
 pub enum Job {
     /// Restart on a disk with this fingerprint.
     Restart(u64, Box<TrialDisk>),
@@ -83,7 +97,9 @@ enum DiskStatus {
 pub struct Search<'a> {
     pub report: CrashReport,
     pub run: &'a RecordedRun,
+    /// The crashes of the workload that are left, in the order above.
     plan: CrashPlan<'a>,
+    /// The queue of crashes during recoveries and the first start.
     recoveries: Recoveries,
     crashes_recoveries: bool,
     /// The disks by their fingerprints. Many crashes leave the same disk, and differ only in which
@@ -103,9 +119,8 @@ pub struct Search<'a> {
     times: SearchTimes,
     search_began: Instant,
     /// The number of scenarios with a result.
-    judged: u32,
-    /// True if no job was left to hand out.
-    has_run_dry: bool,
+    finished_scenarios: u32,
+    has_no_jobs_left: bool,
 }
 
 impl<'a> Search<'a> {
@@ -126,8 +141,8 @@ impl<'a> Search<'a> {
             is_turn_of_recoveries: false,
             times,
             search_began: Instant::now(),
-            judged: 0,
-            has_run_dry: false,
+            finished_scenarios: 0,
+            has_no_jobs_left: false,
         }
     }
 
@@ -150,7 +165,7 @@ impl<'a> Search<'a> {
                 break;
             }
 
-            let job = match self.next_step() {
+            let job = match self.choose_next() {
                 Some(RecoveryJob::Try(scenario)) => {
                     let disk = self.run.trial_disk(&scenario);
                     let refusal = None;
@@ -161,7 +176,7 @@ impl<'a> Search<'a> {
                     Some(Job::Record(crash, image))
                 }
                 None => {
-                    self.has_run_dry = self.running_jobs == 0;
+                    self.has_no_jobs_left = self.running_jobs == 0;
                     break;
                 }
             };
@@ -188,6 +203,8 @@ impl<'a> Search<'a> {
             let scenario = excuse.control(&self.run.recording, refused);
 
             let mut disk = self.run.trial_disk(&scenario);
+            // If the nodes refused only at their second start on the disk, the control needs one
+            // too.
             disk.starts_twice |= refusal.violation.is_after_second_kill;
             // A start on an empty folder may take much longer than any restart.
             if excuse == Excuse::NothingAcknowledged {
@@ -210,8 +227,8 @@ impl<'a> Search<'a> {
         is_enough && self.times.began.elapsed() > self.times.enough
     }
 
-    /// Returns whether the remaining time is needed to confirm the cases so far, or to prove an
-    /// excuse.
+    /// Returns whether the time that `--for` has left is needed to confirm the cases so far, or for
+    /// a control.
     fn is_near_deadline(&self) -> bool {
         let Some(deadline) = self.times.deadline else {
             return false;
@@ -220,6 +237,8 @@ impl<'a> Search<'a> {
         let mut needed = Duration::ZERO;
         for case in self.report.cases.iter().filter(|it| it.is_counted) {
             needed += STARTS_TO_CONFIRM * self.times.start;
+            // The search gave up on this restart before the system's limit. Its confirmation must
+            // wait for all of it.
             if case.violation.is_early_timeout {
                 needed += self.times.restart_limit;
             }
@@ -239,8 +258,9 @@ impl<'a> Search<'a> {
     }
 
     /// Chooses the next scenario or recording. Once each crash point has had a disk, recoveries get
-    /// every other restart.
-    fn next_step(&mut self) -> Option<RecoveryJob> {
+    /// every other restart. Despite its name, `RecoveryJob::Try` serves for the crashes of the
+    /// workload too.
+    fn choose_next(&mut self) -> Option<RecoveryJob> {
         if self.is_turn_of_recoveries
             && self.has_begun_all_points()
             && let Some(job) = self.recoveries.next_job()
@@ -329,7 +349,7 @@ impl<'a> Search<'a> {
             return;
         }
 
-        self.judged += 1;
+        self.finished_scenarios += 1;
         if scenario.second.is_some() {
             self.report.recovery_crashes += 1;
         } else if scenario.is_in_first_start(&self.run.recording) {
@@ -349,7 +369,8 @@ impl<'a> Search<'a> {
             return;
         }
 
-        // Print the first clear violation at once, since the search goes on.
+        // Print the first clear violation at once, since the search goes on. A wait that the search
+        // cut short is not clear.
         let is_first = self
             .report
             .cases
@@ -377,15 +398,16 @@ impl<'a> Search<'a> {
         self.report.crash_points = tried as u64;
         self.report.is_exhaustive &= self.running_jobs == 0 && !are_checkers_stopped();
         self.report.services = self.count_points_by_service();
-        // With services, the search is never exhaustive: each call of another service changes what
-        // a crash leaves, but only its syncs are crash points.
+        // With services, the search is never exhaustive. When one service loses power, the others
+        // are killed at the same instant. So each of their calls gives another set of files, but
+        // only their syncs are tried.
         self.report.is_exhaustive &= self.report.services.is_empty();
 
-        // If the user asked for only one disk per crash point, `enough` is zero. Such a search ends
-        // by request, and not for lack of time.
-        let has_run_out =
-            self.is_near_deadline() || !self.times.enough.is_zero() && self.is_time_up();
-        if has_run_out && !(self.has_run_dry && tried == points) {
+        // Under `--one-round`, the search ends early by request, and not for lack of time.
+        let is_one_round = self.times.enough.is_zero();
+        let has_run_out_of_time = self.is_near_deadline() || (!is_one_round && self.is_time_up());
+        let has_tried_everything = self.has_no_jobs_left && tried == points;
+        if has_run_out_of_time && !has_tried_everything {
             let untried = self.count_untried();
             self.report.set_untried(untried);
         } else if tried < points {
@@ -422,11 +444,11 @@ impl<'a> Search<'a> {
         let mut services = Vec::new();
         for target in &self.run.targets {
             let Some(name) = &target.name else { continue };
-            let is_own = |call: &&usize| target.nodes.contains(&calls[**call].node);
+            let is_in_service = |call: &&usize| target.nodes.contains(&calls[**call].node);
             let plan = self.run.plan_crashes(std::slice::from_ref(&target.nodes));
             services.push(ServiceCoverage {
                 name: name.clone(),
-                crash_points: self.tried.iter().filter(is_own).count(),
+                crash_points: self.tried.iter().filter(is_in_service).count(),
                 all_crash_points: plan.points,
             });
         }
@@ -436,10 +458,10 @@ impl<'a> Search<'a> {
     /// Counts the crashes without a result, and estimates their time from the pace so far.
     fn count_untried(&mut self) -> Untried {
         let spent = self.times.began.elapsed();
-        let per_crash = match self.judged {
+        let per_crash = match self.finished_scenarios {
             // A disk may need two starts.
             0 => 2 * self.times.start,
-            judged => self.search_began.elapsed() / judged,
+            finished_scenarios => self.search_began.elapsed() / finished_scenarios,
         };
 
         let mut crashes = self.running_jobs + self.recoveries.waiting_jobs();

@@ -1,5 +1,9 @@
-//! Plans a campaign without faults, and starts the first cluster for `tribunal crashes` or for the
-//! replay of a kept disk. The *search* here tries the disks that crashes can leave.
+//! Prepares `tribunal crashes`, and the replay of one of its findings: makes a plan without faults,
+//! refuses what cannot be tested, and starts the first cluster. The command then records a workload
+//! on that cluster, and restarts it on many *disks*, the files that simulated crashes leave.
+//!
+//! The cluster is as small as possible, usually one node. With replicas, a node that has lost a
+//! write would get it back from the others, which would hide the loss.
 
 use std::time::{Duration, Instant};
 
@@ -57,7 +61,8 @@ impl TimeBudget {
     fn untried_in_first_start(self) -> Untried {
         let spent = self.began.elapsed();
         // All time so far went into the first start. The time of the writes is not known yet.
-        Untried::before_search(spent, spent, Duration::ZERO, self.writes)
+        let (first_start, time_of_writes) = (spent, Duration::ZERO);
+        Untried::before_search(spent, first_start, time_of_writes, self.writes)
     }
 }
 
@@ -76,7 +81,9 @@ impl CrashSetup {
         // The threads of the runtime inherit the private machine, so enter it before creating them.
         let machine = enter_machine(self.rights, &folder, &mut report);
         if let Some(machine) = &machine {
-            // A failure is harmless: the search only leaves more garbage behind.
+            // Each killed node may leave segments of shared memory behind. In a private machine,
+            // they vanish with it. If this fails, they stay on the host, which does not affect the
+            // result.
             let _ = machine.isolate_shared_memory(folder.absolute());
         }
         add_plan_notes(&plan, &mut report);
@@ -154,8 +161,8 @@ fn print_first_line(plan: &Plan, folder: &RunFolder, progress: &RunProgress) {
     progress.print_line(&line);
 }
 
-/// Moves this thread to a private machine. If that fails, a note says what the search loses. A real
-/// power failure changes the boot id, and some stores check their files only then.
+/// Moves this thread to a private machine. If that fails, a note says what the command cannot do. A
+/// real power failure changes the boot id, and some stores check their files only then.
 fn enter_machine(
     rights: std::io::Result<()>,
     folder: &RunFolder,
@@ -198,13 +205,15 @@ pub fn enter_network(plan: Plan) -> anyhow::Result<Plan> {
     if plan.system.info.stack().is_none() && !plan.system.info.has_localhost_ports() {
         return Ok(plan);
     }
-    // `false`: the cluster is not left running afterwards.
-    net_choice::enter_namespace(plan, false)
+    let is_left_running = false;
+    net_choice::enter_namespace(plan, is_left_running)
 }
 
 /// Resolves a plan without faults, and with as few nodes as the system allows. If the manifest has
 /// more nodes, also returns a plan with all of them.
 pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
+    // Recording needs the same support from the host as disk faults do. That does not depend on the
+    // nodes' programs, so none are listed.
     if let Some(why) = FaultScope::Disks.lacking(&[]) {
         refuse!("the calls of a node cannot be recorded here: {why}");
     }
@@ -217,6 +226,8 @@ pub fn resolve(options: UserOptions) -> anyhow::Result<(Plan, Option<Plan>)> {
             ..options.clone()
         })
     };
+    // Some systems refuse certain sizes. Try up to five nodes, the default of a built-in system.
+    // `--nodes` overrides all this.
     let smallest = (1..=5).find_map(|nodes| with_nodes(Some(nodes)).ok());
     let plan = match smallest {
         Some(plan) if !needs_all_nodes(&plan.system.info) => plan,

@@ -1,5 +1,16 @@
-//! Restarts a cluster on a disk that a crash could have left, sends a write, and reads every key.
-//! `tribunal crashes` does this for one disk after another, which is called its *search* here.
+//! Performs one *trial* of `tribunal crashes`: restarts a cluster on a *disk*, the files that a
+//! simulated crash leaves. `TrialCluster::restart_on` takes these steps:
+//!
+//! 1. Kill the nodes, and replace their data folders with the disk.
+//! 2. Start them, send one write, and read every key.
+//! 3. On some disks, kill them and repeat step 2. A node may append its write behind half a record
+//!    from the crash, and lose it at the next recovery. Only a second start shows that.
+//!
+//! The caller checks the responses. A violation is later confirmed by another trial on the same
+//! disk, and makes the verdict unknown if it does not repeat.
+//!
+//! There are many trials, so most do not wait for the system's full `limits.restart`. They wait for
+//! a multiple of the slowest restart so far. If that runs out, it is an *early timeout*.
 
 mod catch_up;
 
@@ -42,16 +53,16 @@ use tribunal_workload::ReadProgress;
 
 use self::catch_up::CatchUpTime;
 
-/// The shortest wait for a restart. The search waits this long, or [`WAIT_FACTOR`] times as long as
-/// the slowest restart so far.
+/// The shortest wait for a restart.
 pub const WAIT_MIN: Duration = Duration::from_secs(3);
 
-/// The wait for a restart, as a multiple of the slowest so far. It is generous, because a timeout
-/// that does not repeat makes the verdict unknown.
+/// The wait for a restart, as a multiple of the slowest so far. It is generous, because a needless
+/// timeout would not be confirmed, and so make the verdict unknown.
 pub const WAIT_FACTOR: u32 = 10;
 
-/// The wait factor after a crash of the first start. Nothing was acknowledged yet, so a timeout
-/// there may be excused, and a shorter wait is enough.
+/// The wait factor after a crash of the first start. No write was acknowledged yet, so a node that
+/// does not start there is usually excused. A needless timeout then does little harm, and a shorter
+/// wait is enough.
 pub const FIRST_START_WAIT_FACTOR: u32 = 3;
 
 /// A wait factor that gives a start all of the system's own limit.
@@ -69,7 +80,7 @@ type StartResult = Result<Vec<Event>, RestartFailure>;
 /// The reason why the nodes did not serve after a start.
 pub struct RestartFailure {
     pub failure: Failure,
-    /// True if the search stopped waiting before the system's own limit.
+    /// True if the trial stopped waiting before the system's own limit.
     pub is_early_timeout: bool,
     /// Set if the system's limit passed while the host was overloaded, so that the nodes may only
     /// have been slow.
@@ -96,16 +107,19 @@ enum RequestProgress {
 }
 
 impl RequestProgress {
-    /// Decides the next step. The first request after a start is its write, for which any response
-    /// is enough.
-    fn after(run: &RunState, request: &Invocation, done: Completion, is_first: bool) -> Self {
-        let is_draining = !is_first && run.workload().drains() && !run.workload().is_at_rest(&done);
+    /// Decides the next step. For the write after a start, any response is enough, even a refusal
+    /// such as that of a `cas`.
+    fn after(run: &RunState, request: &Invocation, done: Completion, is_the_write: bool) -> Self {
+        // A queue is read by dequeuing until it is empty.
+        let is_draining =
+            !is_the_write && run.workload().drains() && !run.workload().is_at_rest(&done);
         match done {
-            Completion::Ok(_) | Completion::Refused(_) if is_first => RequestProgress::Done,
+            Completion::Ok(_) | Completion::Refused(_) if is_the_write => RequestProgress::Done,
             Completion::Ok(_) if is_draining => RequestProgress::Repeat,
             Completion::Ok(answer) => match run.workload().read_progress(request, &answer) {
                 ReadProgress::Continue(rest) => RequestProgress::Continue(rest),
-                // After a crash, a log may well end before the last write of the workload.
+                // The workload `log` polls for messages, and may expect more. But those that it
+                // wrote after this crash are not on the disk.
                 _ => RequestProgress::Done,
             },
             Completion::Fail(why) | Completion::Refused(why) | Completion::Info(why) => {
@@ -121,6 +135,7 @@ pub struct TrialCluster {
     pub folder: RunFolder,
     pub model: DiskModel,
     pub running: RunningCluster,
+    /// Records the nodes' file operations.
     pub recorder: Arc<CallRecorder>,
     /// The private machine of the nodes, which gives them their own mounts and boot id. Without
     /// one, they see the real boot id.
@@ -133,7 +148,7 @@ pub struct TrialCluster {
     pub slowest: Option<Duration>,
     pub catch_up_time: CatchUpTime,
     pub header: Header,
-    /// All events of the clients. The run's file gets only those of the workload.
+    /// The clients' invocations and completions, as they happen.
     pub events: Receiver<Event>,
 }
 
@@ -143,7 +158,7 @@ pub struct TrialDisk {
     /// The history up to the crash, if the workload's reads may lag. The reads are then repeated
     /// until they have caught up with it.
     pub before: Option<History>,
-    /// The position of the node that crashed.
+    /// The index of the node that crashed, from 0.
     pub node: usize,
     /// True if the nodes are killed after their responses, and must give them again.
     pub starts_twice: bool,
@@ -158,7 +173,8 @@ pub struct Restart {
     pub answers: Vec<Vec<Event>>,
     /// The reason why the nodes did not serve in the last start.
     pub failure: Option<RestartFailure>,
-    /// A sentence about calls that the harness has refused, if there were any.
+    /// A note if a node has asked for io_uring or Linux AIO. The harness blocks these, because it
+    /// cannot record their writes.
     pub refusal: Option<&'static str>,
 }
 
@@ -176,7 +192,8 @@ pub fn data_folders(run: &Path, nodes: u8) -> Vec<PathBuf> {
     (1..=nodes).map(data_folder).collect()
 }
 
-/// Adds a sentence to a node's failure if the harness has refused one of its calls.
+/// Adds a sentence to a node's failure if the harness has blocked its io_uring or Linux AIO, which
+/// may be the cause.
 pub fn with_refusal(error: anyhow::Error, recorder: &CallRecorder) -> anyhow::Error {
     match recorder.refusal() {
         Some(refusal) => usage(format!("{error:#}\n{refusal}")),
@@ -207,20 +224,21 @@ impl TrialCluster {
         };
         let running = start.run(system, &mut interrupt).await?;
 
-        // No history file is wanted. The recorder of the history keeps writing, to a file without a
-        // name.
+        // The usual history file would mix the operations of all trials, so unlink it. The harness
+        // can go on writing to it. The workload's part is saved separately, from `events`.
         fs::remove_file(folder.history())?;
 
-        let recorder = running.live.recorder();
+        let call_recorder = running.live.recorder();
+        let history_recorder = &running.live.run.recorder;
         Ok(TrialCluster {
-            recorder: recorder.context("the nodes have no recorder")?,
+            recorder: call_recorder.context("the nodes have no recorder")?,
             machine,
             model,
             requests: Vec::new(),
             slowest: None,
             catch_up_time: CatchUpTime::default(),
             header: running.live.run.header.clone(),
-            events: running.live.run.recorder.watch(),
+            events: history_recorder.watch(),
             plan,
             folder,
             running,
@@ -284,6 +302,8 @@ impl TrialCluster {
         // The writes come first. A node that accepts a write has finished its recovery, so the
         // reads after it do not see an older state that it passed through.
         let writes = [(); WRITES].map(|()| {
+            // Prefer a new key. Otherwise take the workload's next write, or its probe if none
+            // comes up.
             let fresh = workload.write_to_fresh_key().map(|[write, _]| write);
             let write = fresh.or_else(|| (0..1000).map(|_| workload.next(0)).find(is_write));
             write.unwrap_or_else(|| workload.probe())
@@ -346,18 +366,21 @@ impl TrialCluster {
         Ok(Some(restart))
     }
 
-    /// Records a start on this disk, until the nodes serve.
+    /// Records the file operations of a start on this disk, until the nodes serve. That recovery
+    /// can then be crashed in turn.
     pub async fn record_recovery(&mut self, image: &DiskImage) -> anyhow::Result<RecordedRecovery> {
         self.put_in_place(image).await?;
         self.recorder.begin(self.data_folders())?;
 
-        // The probe changes nothing, so the history before the first crash stays complete.
+        // Send only the workload's probe, and no write. A crash of this recovery will be checked
+        // against the history up to the first crash, and that would lack the write.
         let Invocation { f, key, value } = self.running.live.run.workload().probe();
         // A recorded start is slower than the others, and must not set their limit.
         let slowest = self.slowest.take();
-        // No particular node has crashed, so send the probe to the first, at position 0.
+        // No particular node has crashed, so send the probe to the first.
+        let node_index = 0;
         let served = self
-            .start_again(0, vec![(f, key, value)], WAIT_FACTOR)
+            .start_again(node_index, vec![(f, key, value)], WAIT_FACTOR)
             .await?;
         self.slowest = slowest;
 
@@ -367,6 +390,8 @@ impl TrialCluster {
         let recording = self.recorder.finish();
         Ok(match served {
             _ if is_complete => RecordedRecovery::Complete(Box::new(recording)),
+            // `NoRecovery` is a timeout, which the recording may have caused. Any other failure is
+            // an exit.
             Some(Err(RestartFailure { failure, .. }))
                 if failure.kind != FailureKind::NoRecovery =>
             {
@@ -396,7 +421,8 @@ impl TrialCluster {
         Ok(())
     }
 
-    /// Starts the dead nodes on the files that they have. `None` after Ctrl-C or the deadline.
+    /// Starts the dead nodes on the files that they have, and sends the requests, first to the node
+    /// with the index `crashed`. `None` after Ctrl-C or the deadline.
     async fn start_again(
         &mut self,
         crashed: usize,
@@ -415,10 +441,10 @@ impl TrialCluster {
         let (whole_limit, began) = (self.restart_limit(), Instant::now());
         let shorten = |slowest: Duration| whole_limit.min(WAIT_MIN.max(wait_factor * slowest));
         let limit = self.slowest.map_or(whole_limit, shorten);
-        // Watch the host only if the start gets the full limit. Most starts get less, and their
-        // timeouts prove nothing anyway.
+        // An overloaded host can excuse a timeout. Watch for that only if the start gets the full
+        // limit, because an early timeout proves nothing anyway.
         let is_early_timeout = limit < whole_limit;
-        let machine = if is_early_timeout {
+        let overload_watch = if is_early_timeout {
             None
         } else {
             Some(MachineWatch::start())
@@ -463,7 +489,7 @@ impl TrialCluster {
                 Err(RestartFailure {
                     failure: FailureKind::NoRecovery.because(why),
                     is_early_timeout,
-                    shortage: machine.and_then(|watch| watch.finish().shortage(&waited)),
+                    shortage: overload_watch.and_then(|watch| watch.finish().shortage(&waited)),
                 })
             }
         };
@@ -518,8 +544,9 @@ async fn send_requests(
             }
 
             // A write with an unknown outcome may take effect, so it cannot be repeated.
-            let is_open = place == 0 && matches!(done, Completion::Info(_));
-            let why = match RequestProgress::after(run, &request, done, place == 0) {
+            let is_the_write = place == 0;
+            let may_have_written = is_the_write && matches!(done, Completion::Info(_));
+            let why = match RequestProgress::after(run, &request, done, is_the_write) {
                 RequestProgress::Done => break,
                 RequestProgress::Repeat => continue,
                 RequestProgress::Continue(rest) => {
@@ -535,7 +562,7 @@ async fn send_requests(
             // Go on at the next node.
             index += 1;
             (process, client) = run.client(index);
-            if is_open {
+            if may_have_written {
                 break;
             }
         }

@@ -1,12 +1,27 @@
-//! The candidate plans of `shrink`: those with which its search begins, and the ways to make a plan
-//! smaller.
+//! Proposes smaller plans to `tribunal shrink`, which reduces a failed run to a short regression
+//! test. This file only builds the plans. The module `search` runs them, and keeps those that still
+//! fail.
 //!
-//! A *script* holds the steps of one scenario. Each plan has a list of scripts, which it repeats
-//! until it fails or its time is up. A *suspect* is a script that may have caused the original
-//! failure.
+//! A plan repeats its *scripts*, the steps of its scenarios, until it fails or its time is up. For
+//! example:
 //!
-//! An *opaque* step runs a command of the user's, whose effect no heal undoes. A script with such
-//! steps *leaves changes*, unless it is *fresh*: each of its rounds then has new nodes.
+//! ```text
+//! old = leader       names a node
+//! partition old      a fault
+//! await failover     a wait
+//! pause n3           a fault
+//! await 25 writes    a wait
+//! heal n3
+//! ```
+//!
+//! One candidate drops `pause n3` and the wait after it. `heal n3` then has no purpose, and goes
+//! too.
+//!
+//! The test must also pass once the bug is fixed, which no run on the broken system can show. So
+//! the steps that a fixed system may need are never dropped. Most of these are *opaque* steps,
+//! whose effects no heal undoes: `run` and `expect`, which run the user's commands, and a `start`
+//! with another command line. `expect` also checks the command's output. A script with opaque steps
+//! *leaves changes*, unless it is *fresh*, with new nodes for each round.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -23,8 +38,9 @@ use tribunal_workload::Sizes;
 
 use crate::suspects::FailedScripts;
 
-/// The number of rounds in a first try of the likeliest suspect, and of the others. If a bug shows
-/// in one round of five, twelve rounds reveal it nine times in ten.
+/// A *suspect* is a script that may have caused the original failure. This is the number of rounds
+/// in a first try of the likeliest suspect, and of the others. If a bug shows in one round of five,
+/// twelve rounds reveal it nine times in ten.
 const FIRST_ROUNDS: u32 = 12;
 const FURTHER_ROUNDS: u32 = 4;
 
@@ -89,8 +105,9 @@ fn remove_commands(plan: &mut Plan) {
     for (index, script) in scripts_of(plan).iter().enumerate() {
         for (position, step) in script.steps.iter().enumerate() {
             match step {
-                // A start may need a command, as a new member does. `script.down` lists the nodes
-                // that wait for such a start.
+                // Remove nothing if a node starts with another command line, or for the first time
+                // (it is in `down`). Such a start may depend on an earlier command, such as one
+                // that adds the node to the cluster.
                 Step::Start(_) if step.is_opaque() || !script.down.is_empty() => return,
                 _ if step.is_opaque() => places.push((index, position)),
                 _ => {}
@@ -106,8 +123,8 @@ fn remove_commands(plan: &mut Plan) {
     }
 }
 
-/// Returns whether any script has an `expect`. Such a step may also depend on the load or the
-/// maintenance.
+/// Returns whether any script has an `expect`. Its output may depend on the load or the
+/// maintenance, so `SIMPLIFICATIONS` must not be applied to such a plan.
 pub fn has_expectation(plan: &Plan) -> bool {
     scripts_of(plan)
         .iter()
@@ -131,8 +148,11 @@ pub fn with_scripts(plan: &Plan, mut scripts: Vec<Script>) -> Plan {
         return plan.with_playlist(Playlist::new(scripts), None);
     }
     if let [only] = &mut scripts[..] {
+        // The plan's time decides the number of rounds, so require only one.
         only.rounds = 1;
-        // A script that has only one try cannot make up for a missed wait with another round.
+        // If a wait of a required script runs out, the round is played again, or else the verdict
+        // is unknown. A script that cannot be repeated, such as an upgrade, has no second round. So
+        // it is not required.
         only.is_optional = !only.can_be_repeated();
     }
     plan.with_playlist(Playlist::new(scripts), Some(plan.time.length))
@@ -154,28 +174,30 @@ pub fn without_scripts(plan: &Plan, group: Range<usize>) -> Plan {
 
 /// Returns the steps that may be dropped, each as the index of its script and its position.
 ///
-/// A heal is dropped only together with its fault. So no `await` ever has more nodes away than it
-/// had, and it can still succeed once the bug is fixed. A failover is always awaited, or the test
-/// would depend on the speed of its host.
+/// These steps are never among them:
 ///
-/// An `expect` keeps all steps before it. Without a step that it needs, it would fail on a fixed
-/// system too, and no run on the broken system can show that.
+/// - A name, a heal or a start. `remove_idle_steps` drops it once its fault is gone. So no wait has
+///   more nodes away than it had, and it can still succeed once the bug is fixed.
+/// - A wait for a failover. Without it, the regression test would depend on the speed of its host.
+/// - A command other than `expect`, because it may undo another command. A run that fails early
+///   would not show that it is needed.
+/// - Any step before an `expect`. Without a step that it needs, the `expect` would fail on a fixed
+///   system too.
+/// - Any step before an opaque step of a fresh script. Steps that change a cluster for good only
+///   make sense together.
 pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
     let mut places = Vec::new();
     for (index, script) in scripts_of(plan).iter().enumerate() {
         for (position, step) in script.steps.iter().enumerate() {
-            // The steps that change a cluster for good only make sense together. So keep everything
-            // before an `expect`, and before a command in a fresh script.
-            if step.is_expectation() || script.is_fresh && step.is_opaque() {
+            let needs_earlier_steps =
+                step.is_expectation() || (script.is_fresh && step.is_opaque());
+            if needs_earlier_steps {
                 places.clear();
             }
-            // Never drop a single command, since it may undo another. A run that fails early would
-            // not show that it is needed.
-            let is_bound = step.is_opaque() && !step.is_expectation();
-            if !matches!(step, Step::Name(_) | Step::Heal(_) | Step::Start(_))
-                && !awaits_failover(step)
-                && !is_bound
-            {
+
+            let serves_a_fault = matches!(step, Step::Name(_) | Step::Heal(_) | Step::Start(_));
+            let is_plain_command = step.is_opaque() && !step.is_expectation();
+            if !serves_a_fault && !awaits_failover(step) && !is_plain_command {
                 places.push((index, position));
             }
         }
@@ -187,6 +209,7 @@ pub fn droppable_steps(plan: &Plan) -> Vec<(usize, usize)> {
 pub fn droppable_faults(plan: &Plan) -> Vec<Vec<(usize, usize)>> {
     let scripts = scripts_of(plan);
     let places = droppable_steps(plan);
+    // A step joins the previous one's group if it is in the same script, and is no fault.
     let groups = places.chunk_by(|(earlier, _), (index, position)| {
         earlier == index && scripts[*index].steps[*position].fault().is_none()
     });
@@ -236,8 +259,9 @@ fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
     (first..steps.len()).find(|position| {
         let (earlier, later) = (&steps[..*position], &steps[position + 1..]);
         match &steps[*position] {
-            // Idle are a name that no later step uses, a heal at the very end, and a wait for a
-            // failover with no action since the last such wait.
+            // These have no purpose: a name that no later step uses, a heal at the very end (the
+            // round heals anyway), and a wait for a failover if nothing has happened since the last
+            // such wait.
             Step::Name(naming) => later.iter().all(|it| !it.mentions(&naming.name)),
             Step::Heal(_) => later.is_empty(),
             step if awaits_failover(step) => {
@@ -249,9 +273,11 @@ fn find_idle_step(script: &Script, nodes: Node) -> Option<usize> {
     })
 }
 
-/// Shifts the times of all faults, so that the first begins at once.
+/// Shifts the `--at` times of the faults, so that the first begins at once. Changes nothing if any
+/// fault has no `--at`.
 fn start_timed_faults_early(steps: &mut [Step]) {
     let times = steps.iter().filter_map(Step::fault).map(|it| it.at);
+    // `None` is less than any time, so a fault without `--at` makes this zero.
     let first = times.min().flatten().unwrap_or_default();
     for fault in steps.iter_mut().filter_map(Step::fault_mut) {
         fault.at = fault.at.map(|at| at - first);
@@ -284,7 +310,7 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
             rename_target(steps, &node_name(gone), &node_name(heir));
         }
         for step in steps.iter_mut() {
-            // Three nodes can spare only one, so a step that chooses several nodes now chooses one.
+            // Three nodes can spare only one, so `two = any 2` becomes `two = any`.
             if let Step::Name(naming) = step
                 && let NodeChoice::Any(count) = &mut naming.choice
             {
@@ -292,7 +318,8 @@ pub fn with_few_nodes(plan: &Plan) -> Option<Plan> {
             }
         }
 
-        // Without a majority, a fixed system would never meet its waits.
+        // Without a majority, even a fixed system would never complete its waits. `Outline` is a
+        // dry run of the script.
         if Outline::of(script, FEW_NODES).ok()?.most_away_in_a_wait > 1 {
             return None;
         }

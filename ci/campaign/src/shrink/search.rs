@@ -2,6 +2,11 @@
 //! options resolved, and a *script* holds the steps of one of its scenarios. Plans are run through
 //! [`PlanRunner`], so that tests can replace the cluster.
 //!
+//! 1. `find_failing` runs the caller's first guesses until one fails.
+//! 2. `reduce` tries smaller and smaller versions of it.
+//! 3. `confirm_best` measures how often the smallest one fails. The caller turns that rate into the
+//!    number of rounds of a regression test.
+//!
 //! Scripts and then faults are dropped in ever smaller groups, as in delta debugging (Zeller and
 //! Hildebrandt, "Simplifying and isolating failure-inducing input", 2002). Real processes do not fail
 //! every time, so a plan is kept only if it fails in several runs, and about as soon as the best one.
@@ -21,8 +26,9 @@ use super::candidates::{
 };
 use super::tally::RunTally;
 
-/// The number of runs in which a plan must fail to be kept. If a plan takes four times as long to
-/// fail as the best one, it passes this test in fewer than one of ten cases.
+/// The number of runs in which a plan must fail to be kept. A slow plan can be lucky once, but
+/// seldom three times: one that takes four times as long to fail as the best is kept in fewer than
+/// one of ten cases.
 const RUNS_TO_KEEP: u32 = 3;
 
 /// The factor and the margin by which a smaller plan may fail more slowly, on average. Times to a
@@ -61,8 +67,8 @@ pub struct SmallestPlan {
     /// The plan's number among the kept plans, from 0.
     pub number: usize,
     pub tally: RunTally,
-    /// True if the plan works as a test. The first failing plan counts as one even if it does not
-    /// fail in every run. Only that plan can be returned without being a test.
+    /// True if the plan can serve as a regression test: none of its last runs was unknown, and its
+    /// `await` steps seldom ran out of time.
     pub is_test: bool,
 }
 
@@ -128,6 +134,8 @@ fn find_failing(
 }
 
 impl<T: PlanRunner> Shrinker<'_, T> {
+    /// Tries each way to make the best plan smaller. `other_suspects` are the first guesses that
+    /// have not had their chance, most of them a single script.
     fn reduce(&mut self, other_suspects: &[Plan]) -> Result<(), TimeUp> {
         self.runner.begin_step("fewer rounds");
         self.drop_rounds()?;
@@ -212,7 +220,8 @@ impl<T: PlanRunner> Shrinker<'_, T> {
         }
         // Reject a plan whose `await` steps often run out of time, or that never showed the
         // original kind of violation.
-        is_kept &= tally.meets_its_waits() && tally.other_kinds < tally.fails;
+        let has_shown_original_kind = tally.other_kinds < tally.fails;
+        is_kept &= tally.meets_its_waits() && has_shown_original_kind;
 
         self.runner.on_decision(&plan, tally, is_kept);
         if is_kept {
@@ -228,15 +237,15 @@ impl<T: PlanRunner> Shrinker<'_, T> {
     fn drop_rounds(&mut self) -> Result<(), TimeUp> {
         loop {
             let (mut plan, tally) = self.kept[self.kept.len() - 1].clone();
-            let ends_early = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
+            let fails_before_end = tally.time / tally.runs + 2 * WARM_UP < plan.time.length.0;
             plan.time.length.0 /= 2;
-            // Halving cannot help if the failure ends the load early, if the plan has no fixed
-            // time, or if each run has only one round left.
-            if ends_early
-                || plan.time.can_grow
-                || tally.rounds <= tally.runs
-                || !self.try_plan(plan)?
-            {
+            // Halving cannot help in these three cases.
+            let lasts_for_its_rounds = plan.time.can_grow;
+            let has_one_round_per_run = tally.rounds <= tally.runs;
+            if fails_before_end || lasts_for_its_rounds || has_one_round_per_run {
+                return Ok(());
+            }
+            if !self.try_plan(plan)? {
                 return Ok(());
             }
         }
@@ -298,16 +307,19 @@ impl<T: PlanRunner> Shrinker<'_, T> {
                     PlanOutcome::NoTest => is_test = false,
                     PlanOutcome::TimeUp => break,
                 }
-                // The first plan has none to fall back on, so it need not fail in every run. It
-                // gets as many rounds as its rate requires.
+                // The first plan has none to fall back on, so it need not fail in every run. The
+                // caller makes up for a low rate with more rounds.
                 is_test &= tally.fails == tally.runs || number == 0;
             }
             if !is_test && number > 0 {
                 continue;
             }
 
-            // The earlier runs count if there are few others, or if they were not lucky at all.
-            if tally.fails < RUNS_TO_KEEP || before.time_to_fail() > tally.time_to_fail() {
+            // Add the runs that chose the plan after all, if the new ones have too few failures for
+            // a rate. Also add them if they failed more slowly than the new ones, because then they
+            // were not lucky.
+            let were_unlucky = before.time_to_fail() > tally.time_to_fail();
+            if tally.fails < RUNS_TO_KEEP || were_unlucky {
                 tally += before;
             }
             return SmallestPlan {

@@ -1,9 +1,13 @@
 //! Counts the runs of one plan during `shrink`, and computes how many rounds make the plan a
 //! reliable test.
 //!
-//! A *plan* is a campaign with all its options resolved. The *test* is the plan that `shrink`
-//! saves, which should fail until the bug is fixed. A round *meets its waits* if no `await` step
-//! runs out of time.
+//! A *plan* is a campaign with all its options resolved, and a *script* is the steps of one of its
+//! scenarios. The *test* is the plan that `shrink` saves, which should fail until the bug is fixed.
+//! If the bug showed in one round of five, for example, the test needs at least 21 rounds to fail
+//! 99 times in 100.
+//!
+//! A round *meets its waits* if no `await` step runs out of time. The rate of failures is measured
+//! against the number of such rounds.
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -20,18 +24,19 @@ const MISS_CHANCE: f64 = 0.01;
 
 /// The number of failures from which a plan's rate is trusted. A plan is chosen because it has
 /// failed, so its first failures may be luck.
-const FAILS_FOR_PROMISE: u32 = 3;
+const FAILS_FOR_KNOWN_RATE: u32 = 3;
 
 /// The fewest rounds and the shortest time of a test. The rate may be lower on another host, and up
 /// to these limits more rounds are a cheap margin.
 const ROUNDS_MIN: u32 = 10;
 const TEST_TIME_MIN: Duration = Duration::from_secs(10);
 
-/// The factor on the burst of contention with which a load begins, for a bug that showed before the
-/// first round. More rounds would add no contention.
+/// A run begins with a burst of contention, before its first round. If the bug showed there, more
+/// rounds would not help. The test gets a burst that is this many times as long.
 const PRESSURE_FACTOR: u32 = 5;
 
-/// The shortest time assumed for a round. Even a round of no length has its calm period.
+/// The shortest time assumed for a round. Even a round without steps begins with a short time
+/// without faults.
 const ROUND_TIME_MIN: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -62,16 +67,16 @@ impl RunTally {
 
     /// Returns whether there were enough failures to predict how often a test will fail.
     pub fn has_known_rate(self) -> bool {
-        self.fails >= FAILS_FOR_PROMISE
+        self.fails >= FAILS_FOR_KNOWN_RATE
     }
 
     /// Returns the time of a test in which no round fails, if each of its runs also takes
     /// `overhead`.
     pub fn time_to_pass(self, test: &Plan, overhead: Duration) -> Duration {
-        let passes = test.faults.playlist.as_ref().map_or(1, |it| it.repeat);
+        let repeats = test.faults.playlist.as_ref().map_or(1, |it| it.repeat);
         let rounds: u32 = scripts_of(test).iter().map(|it| it.rounds).sum();
         let each = self.round_time() + BETWEEN_ROUNDS;
-        self.runs_needed(test).unwrap_or(1) * (overhead + passes * rounds * each)
+        self.runs_needed(test).unwrap_or(1) * (overhead + repeats * rounds * each)
     }
 
     pub fn rate(self) -> RoundRate {
@@ -85,19 +90,22 @@ impl RunTally {
         ROUND_TIME_MIN.max(self.time / self.rounds.max(1))
     }
 
-    /// Returns the number of runs, each with its own seed, that a test needs if its scripts cannot
-    /// be repeated within a run. Otherwise `None`.
+    /// Some scripts, such as an upgrade, have only one chance in a run. Their test needs several
+    /// runs, each with its own seed. Returns that number, or `None` if more rounds will do.
     pub fn runs_needed(self, plan: &Plan) -> Option<u32> {
         let has_one_try = scripts_of(plan).iter().any(|it| !it.can_be_repeated());
         has_one_try.then(|| tries_needed(self.fails, self.runs))
     }
 
+    /// Returns the number of rounds that makes a test reliable.
     pub fn rounds_needed(self) -> u32 {
-        let mut cheap = ROUNDS_MIN;
+        let mut fewest = ROUNDS_MIN;
+        // Fill `TEST_TIME_MIN` with rounds, unless the bug showed before the first round, where
+        // they do not help.
         if self.early_fails == 0 {
-            cheap = cheap.max(TEST_TIME_MIN.div_duration_f64(self.round_time()) as u32);
+            fewest = fewest.max(TEST_TIME_MIN.div_duration_f64(self.round_time()) as u32);
         }
-        tries_needed(self.fails, self.rate().rounds).max(cheap)
+        tries_needed(self.fails, self.rate().rounds).max(fewest)
     }
 
     /// Returns the plan with enough rounds for a reliable test, in place of its time.
@@ -106,16 +114,19 @@ impl RunTally {
         // Save the measured rate. It also tells `replay` that these rounds are enough.
         playlist.failed = Some(self.rate());
         let rounds = match self.runs_needed(plan) {
+            // The test gets more runs instead. Each has as many rounds as the measured runs had, on
+            // average.
             Some(_) => self.rate().rounds.div_ceil(self.runs),
             None => self.rounds_needed(),
         };
         match &mut playlist.scripts[..] {
-            // A command with lasting effects may not work a second time.
+            // A user's command may not work a second time on the same nodes, so keep such scripts
+            // as they are.
             all if all.iter().any(Script::leaves_changes) => {}
             [only] => only.rounds = rounds,
             all => {
-                let pass = all.iter().map(|it| it.rounds).sum();
-                playlist.repeat = rounds.div_ceil(pass);
+                let rounds_per_repeat = all.iter().map(|it| it.rounds).sum();
+                playlist.repeat = rounds.div_ceil(rounds_per_repeat);
             }
         }
 

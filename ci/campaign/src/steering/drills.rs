@@ -1,10 +1,29 @@
-//! Drills: runs of a soak that kill a node many times at the same few *moments* (kinds of file
-//! operation). A crash at these moments does harm only now and then.
+//! A *drill* is a run of a soak that kills one node a dozen times, at the same few kinds of file
+//! operation.
 //!
-//! A soak aims its other faults at rare moments. These moments come too often for that, and are too
-//! short for a random fault to hit. So each drill has its own place in the soak's order of runs.
-//! Every soak has its drills again, since their kills may meet other timing. A *lead* is the node,
-//! load and outage under which moments were seen.
+//! A soak's targeted runs prefer rare trigger points, which the code calls *moments*. Some common
+//! moments are dangerous too, such as the creation of a new log segment. The ranking by rarity
+//! passes over them, and they are too short for a random fault to hit. A crash there also does harm
+//! only now and then, so one try is not enough. Drills therefore have their own turns in the soak's
+//! order of runs. Every soak makes them anew, since its kills may meet other timing.
+//!
+//! The moments come from an *exploring* run, which keeps one node away under full load. Each drill
+//! has a *lead*: the node, the load and the outage (if any) under which its moments come. The two
+//! kinds have these scripts:
+//!
+//! ```text
+//! rollover   sleep 3s
+//!            kill n1 --file 'kind:wal/*' --within 10s --for 200ms --after create
+//!
+//! catch-up   sleep 3s
+//!            partition n3 --cut reset
+//!            hold 5s
+//!            kill n3 --file kind:db --within 10s --for 200ms --after sync:2 --at 0s
+//!            heal
+//! ```
+//!
+//! `sync:2` is the second sync. `--at 0s` lets the kill wait in the background, so that the heal
+//! can start the catch-up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -32,8 +51,9 @@ const ROLLOVER_SIGHTINGS_MIN: u64 = 2;
 /// waits between flushes: 100 ms, for etcd.
 const BACKLOG_SECONDS: u16 = 5;
 
-/// The positions of the sync at which a catch-up is killed. A kill must leave a flush from within
-/// the catch-up, and a flush may take two syncs: data, then header.
+/// The sync at which a catch-up is killed: the second or the third. The kill comes just before that
+/// sync. By then a flush from within the catch-up must have reached the node's files, and a flush
+/// may take two syncs: data, then header.
 const CATCH_UP_ORDINALS: RangeInclusive<u64> = 2..=3;
 
 /// The number of kills in a drill. One in four kills at the right call showed etcd-io/etcd#13766,
@@ -47,7 +67,7 @@ const REST: &str = "sleep 3s";
 /// The time that a kill waits for its call. Under full load, even a large segment is full by then.
 const CALL_WITHIN: &str = "10s";
 
-/// The shortest fixed load that gets drills. A shorter load has no room for a second kill, and an
+/// The shortest `--time` that gets drills. A shorter load has no room for a second kill, and an
 /// ordinary targeted run tries a single kill anyway.
 const LOAD_MIN: Duration = Duration::from_secs(20);
 
@@ -76,20 +96,22 @@ pub struct DrillQueue {
 }
 
 impl Drill {
-    /// Writes one script for each kill, taking the moments in turn. Returns `None` if this soak
-    /// cannot have those faults.
+    /// Writes one script for each kill, taking the moments in turn. `usual` is the plan that the
+    /// user's options give. Returns `None` if it does not allow these faults, or has no time for
+    /// them.
     pub fn write_scripts(mut self, usual: &Plan, rng: &mut ChaCha8Rng) -> Option<Playlist> {
         let node = parse_node(&self.lead.node)?;
-        let can_go = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
+        let is_allowed = |outage: &Outage| usual.kinds_for(node).contains(&outage.fault);
         // A targeted kill may hit a node that is still starting. `kinds_at` allows it only if the
         // contract covers that.
-        let has_faults =
-            kinds_at(usual, node).contains(&FaultKind::Kill) && self.lead.outage.iter().all(can_go);
-        if !has_faults || !usual.time.can_grow && usual.time.length.0 < LOAD_MIN {
+        let has_faults = kinds_at(usual, node).contains(&FaultKind::Kill)
+            && self.lead.outage.iter().all(is_allowed);
+        let has_short_fixed_load = !usual.time.can_grow && usual.time.length.0 < LOAD_MIN;
+        if !has_faults || has_short_fixed_load {
             return None;
         }
 
-        // There may be more moments than kills.
+        // Shuffle, because there may be more moments than kills.
         self.moments.shuffle(rng);
         let moments = self.moments.iter().cycle().take(KILLS);
         let scripts = moments.map(|moment| self.write_script(moment, rng));
@@ -123,14 +145,14 @@ impl Drill {
 }
 
 impl DrillQueue {
-    /// Adds the drills from a run that has kept the node `away` out of the cluster to see what it
-    /// does. Each of the `windows` has the moments that followed one lead.
-    pub fn add(&mut self, windows: &[LeadSightings], away: &str) {
-        // Order the drills by node. The first node is most often a primary, whose half-written
-        // files reach others.
+    /// Adds the drills from an exploring run, which has kept the node `away` out of the cluster.
+    /// Each of the `groups` has the moments of one node under one lead.
+    pub fn add(&mut self, groups: &[LeadSightings], away: &str) {
+        // Drill the nodes in the order of their numbers. The first is most often the primary, and
+        // matters most, because its half-written files reach the others.
         let mut by_node = BTreeMap::new();
-        for window in windows {
-            let Some(lead) = window.lead.as_ref().filter(|it| is_undisturbed(it)) else {
+        for group in groups {
+            let Some(lead) = group.lead.as_ref().filter(|it| is_undisturbed(it)) else {
                 continue;
             };
             let mut kinds = vec![DrillKind::Rollover];
@@ -139,9 +161,9 @@ impl DrillQueue {
             }
 
             for kind in kinds {
-                let mut moments = kind.recurring_moments(window);
-                moments.retain(|it| self.known.insert((window.node, it.clone())));
-                let drill = by_node.entry((window.node, kind)).or_insert(Drill {
+                let mut moments = kind.recurring_moments(group);
+                moments.retain(|it| self.known.insert((group.node, it.clone())));
+                let drill = by_node.entry((group.node, kind)).or_insert(Drill {
                     kind,
                     lead: kind.lead_like(lead),
                     moments: Vec::new(),
@@ -193,8 +215,9 @@ impl DrillKind {
         lead
     }
 
-    fn recurring_moments(self, window: &LeadSightings) -> Vec<Moment> {
-        let mut seen = Vec::from_iter(&window.moments);
+    /// Returns the moments of this kind of drill that came often enough to be waited for.
+    fn recurring_moments(self, group: &LeadSightings) -> Vec<Moment> {
+        let mut seen = Vec::from_iter(&group.moments);
         seen.retain(|(moment, _)| self.has_action_of(moment));
 
         let most = seen.iter().map(|(_, it)| it.count).max().unwrap_or(0);
@@ -208,8 +231,8 @@ impl DrillKind {
     }
 }
 
-/// Returns whether the lead's own node was free of faults. The time while another node is away
-/// counts too, since it is most of an exploration's load.
+/// Returns whether a lead shows its node at ordinary work. That includes the time while another
+/// node is away, which is most of an exploring run.
 fn is_undisturbed(lead: &MomentLead) -> bool {
     match &lead.outage {
         // `is_under_way` means that the moments came before the other node returned.
@@ -237,7 +260,7 @@ mod tests {
         (Sync, "snapshot", 3),
     ];
 
-    fn window(node: Node, outage: Option<Outage>) -> LeadSightings {
+    fn group(node: Node, outage: Option<Outage>) -> LeadSightings {
         let moments = CALLS.map(|(action, file, count)| {
             let moment = Moment {
                 action: Some(action),
@@ -329,15 +352,15 @@ mod tests {
             has_leader_changes: false,
             is_under_way,
         };
-        let windows = [
-            window(3, None),
-            window(1, Some(outage(true))),
-            window(2, Some(outage(false))),
+        let groups = [
+            group(3, None),
+            group(1, Some(outage(true))),
+            group(2, Some(outage(false))),
         ];
 
         let mut queue = DrillQueue::default();
-        queue.add(&windows, "n3");
-        queue.add(&windows, "n3");
+        queue.add(&groups, "n3");
+        queue.add(&groups, "n3");
         assert_eq!(
             take_all(&mut queue, DrillKind::Rollover),
             ["n1 large segment", "n3 large segment"]

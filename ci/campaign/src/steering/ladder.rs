@@ -1,11 +1,16 @@
-//! A *ladder*: a soak's series of ever longer outages of one node, until the node does something
-//! new on its return. That is a new *moment*: a kind of file operation or log line. Later runs, the
-//! *targeted* ones, inject faults at those moments.
+//! Plans the runs in which a soak tries to make a node need a snapshot. Installing one is rare and
+//! delicate work, so its file operations are good trigger points for later runs.
 //!
-//! Whether an outage was long enough for a snapshot shows only in what the node does afterwards.
+//! The soak does not know how far a node must fall behind for that. So a *ladder* keeps one node
+//! away for longer and longer, under full load. Success shows only afterwards: the node returns,
+//! and makes a kind of file operation that was never seen before. A ladder has at most two runs:
 //!
-//! In every third ladder, the leader is killed or paused three times meanwhile. A system with a
-//! single node gets 25 s of full load, and one restart.
+//! 1. Outages of 1, 4 and 12 s.
+//! 2. One outage of 30 to 75 s, unless the first run was clearly enough.
+//!
+//! An *outage* here is the absence of that one node. Ladders take turns through the nodes and the
+//! kinds of fault. In every third, the leader is also killed or paused during the outages. A system
+//! with a single node gets only one run, with one short outage.
 
 use tribunal_histories::Value;
 use tribunal_nemesis::{FaultKind, Node, node_name};
@@ -22,9 +27,9 @@ const FIRST_OUTAGES: &[u16] = &[1, 4, 12];
 /// away.
 const OUTAGES_OF_ONLY_NODE: &[u16] = &[1];
 
-/// The number of operations that the single outage of the second run lasts for, within the bounds
-/// `LAST_SECONDS`. Stores keep some thousands of entries for a node that lags: etcd 5,000, for
-/// example.
+/// The second run's outage lasts until the node has missed this many operations, within the
+/// shortest and the longest time in `LAST_SECONDS`. Stores keep some thousands of entries for a
+/// node that lags: etcd 5,000, for example.
 const LAST_OPERATIONS: f64 = 10_000.0;
 const LAST_SECONDS: (f64, f64) = (30.0, 75.0);
 
@@ -47,14 +52,15 @@ pub struct Ladder {
     pub has_leader_changes: bool,
     /// The outages of the ladder's next run, in seconds.
     lengths: Vec<u16>,
-    /// True if the ladder's next run comes before any targeted run.
+    /// True if the ladder's next run should come before the soak spends runs on the trigger points
+    /// that it has so far.
     pub is_urgent: bool,
     has_failed_to_start: bool,
 }
 
 impl Ladder {
-    /// Returns the ladder with this number, or `None` if no fault may keep its node away. The last
-    /// node comes first, because it is seldom a primary.
+    /// Returns the ladder with this number, from 0. `None` if the user's plan, `usual`, allows no
+    /// fault that keeps its node away. The last node comes first, because it is seldom a primary.
     pub fn begin(usual: &Plan, number: usize, load: LoadChoice) -> Option<Ladder> {
         let count = usize::from(usual.system.nodes);
         let node = (count - number % count) as Node;
@@ -81,8 +87,8 @@ impl Ladder {
         })
     }
 
-    /// Returns the ladder's node and load as a *lead*, the conditions that bring moments about. It
-    /// has no outage.
+    /// Returns the ladder's node and load, without any fault. A `MomentLead` describes the
+    /// conditions that lead to a trigger point.
     pub fn lead(&self) -> MomentLead {
         MomentLead {
             node: node_name(self.node),
@@ -104,10 +110,11 @@ impl Ladder {
         outages.collect()
     }
 
-    /// Returns the ladder's next step after a run, or `None` if it is over. `novel` has the leads
-    /// that showed new file operations.
+    /// Returns the ladder for the next run, or `None` if it is over. `novel` has the conditions
+    /// under which the finished run has shown new kinds of file operation.
     pub fn next(&self, report: &RunReport, novel: &[MomentLead]) -> Option<Ladder> {
-        // A cluster that did not start has shown nothing. If that repeats, its settings may be to blame.
+        // A cluster that did not start has shown nothing, so try once more. If that repeats, its
+        // settings may be to blame.
         if report.load_phase().is_none() {
             if self.has_failed_to_start {
                 return None;
@@ -119,42 +126,55 @@ impl Ladder {
             });
         }
 
+        // A second run and the run of a single node have other outages.
+        let was_last_run = self.lengths != FIRST_OUTAGES;
         // It is unknown how much the user's tests write, or whether they can write without this
         // node.
         let has_only_tests = report.workload == TESTS_ONLY.name;
-        if self.lengths != FIRST_OUTAGES || has_only_tests || self.has_stalled(report) {
+        if was_last_run || has_only_tests || self.has_stalled(report) {
             return None;
         }
 
         // Only the return from the longest outage counts. The others are less than half as long.
-        let has_new_return = novel
+        let has_new_file_operations = novel
             .iter()
             .any(|lead| lead.is_return_after(self.longest() / 2));
-        self.with_last_outage(report.ok_per_second, has_new_return)
+        self.with_last_outage(report.ok_per_second, has_new_file_operations)
     }
 
-    /// Returns the ladder with its last, long outage. `None` if the node has already missed enough
-    /// operations, and has shown something new.
-    fn with_last_outage(&self, ok_per_second: f64, has_new_return: bool) -> Option<Ladder> {
+    /// Plans the second run. `has_new_file_operations` is true if the node made new kinds of file
+    /// operation when it returned in the first. That may have been a snapshot, or only a new
+    /// segment of its log. So the decision also depends on the time in which the node misses
+    /// `LAST_OPERATIONS`:
+    ///
+    /// | that time | with new file operations | without |
+    /// |---|---|---|
+    /// | up to 12 s | no second run | urgent |
+    /// | up to 30 s | not urgent | urgent |
+    /// | longer | urgent, with small values | urgent, with small values |
+    fn with_last_outage(
+        &self,
+        ok_per_second: f64,
+        has_new_file_operations: bool,
+    ) -> Option<Ladder> {
         let seconds = LAST_OPERATIONS / ok_per_second;
-        if has_new_return && seconds <= f64::from(self.longest()) {
+        if has_new_file_operations && seconds <= f64::from(self.longest()) {
             return None;
         }
 
-        // If the node would miss too few operations, switch to small values, which give the most.
-        // Otherwise it may have missed too few bytes or too little time, so keep the sizes.
+        // In a slow system, switch to small values, which give the most operations a second. A fast
+        // system does not lack operations. It may need more bytes or more time for a snapshot, so
+        // keep its sizes.
+        let (shortest, longest) = LAST_SECONDS;
         let mut load = self.load.clone();
-        let lacks_operations = seconds > LAST_SECONDS.0;
+        let lacks_operations = seconds > shortest;
         if lacks_operations {
             load.sizes = Sizes::Small.to_string();
         }
         Some(Ladder {
             load,
-            lengths: vec![seconds.clamp(LAST_SECONDS.0, LAST_SECONDS.1) as u16],
-            // The new file operations may only be a new segment of the node's log, and not a
-            // snapshot. So the long outage still comes. It can wait if the node has missed enough
-            // for a snapshot.
-            is_urgent: !has_new_return || lacks_operations,
+            lengths: vec![seconds.clamp(shortest, longest) as u16],
+            is_urgent: !has_new_file_operations || lacks_operations,
             ..self.clone()
         })
     }
@@ -167,6 +187,8 @@ impl Ladder {
     /// behind only while the others serve.
     fn has_stalled(&self, report: &RunReport) -> bool {
         let half_ms = i64::from(self.longest()) * 500;
+        // This fact of a fault is the longest time during it in which no operation succeeded at any
+        // node.
         let mut stalls = report
             .faults
             .iter()
@@ -198,8 +220,8 @@ mod tests {
             ..LoadChoice::default()
         };
         let first = Ladder::begin(&usual, 0, load).unwrap();
-        let last = |ok_per_second, has_new_return| {
-            let last = first.with_last_outage(ok_per_second, has_new_return)?;
+        let last = |ok_per_second, has_new_file_operations| {
+            let last = first.with_last_outage(ok_per_second, has_new_file_operations)?;
             Some((last.lengths, last.load.sizes, last.is_urgent))
         };
 

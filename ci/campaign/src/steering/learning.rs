@@ -5,20 +5,23 @@
 //! injects faults just then. For example, n3 is down for 12 s, and creates a snapshot file on its
 //! return. A later run keeps n3 down again, and kills it as it creates that file.
 //!
-//! - A *moment* is a kind of file operation (a *call*) or of log line: here, the creation.
-//! - A *lead* is the load and the faults that preceded a moment at a node: here, the outage.
-//! - A *situation* is a lead with its *targets*, the moments at which later runs inject faults.
-//! - A situation *owns* the targets that it is kept for. `ranking` chooses the next situation by
-//!   the rarity of those moments.
-//! - A *window* has the moments of one run that followed one lead; `sightings` collects them.
+//! The memory has this form:
 //!
-//! A moment is *new* if no situation owns it and reaches it reliably, and *usual* otherwise. A
-//! *routine* call is one that the load causes without any fault. `add_situations` gives a lead
-//! three kinds of target:
+//! ```text
+//! Situation
+//!   lead      n3, under this load, returns after 12 s     the conditions to repeat
+//!   targets   create snap/tmp*    is_own                  the moments to inject faults at
+//!             write wal/*         since: create snap/tmp*
+//! ```
 //!
-//! - its new moments, which it owns;
-//! - the usual calls that came once the node was doing something new, which it does not own;
-//! - routine calls, which it owns if it is the first to show them in its `LeadClass`.
+//! A *moment* is a kind of file operation (a *call*) or of log line. A situation *owns* a moment if
+//! it is the soak's way to reach it, usually because it showed the moment first. Situations are
+//! ranked by the rarity of their own moments, and one without any is forgotten. A moment is *new*
+//! if no situation owns it and reaches it reliably.
+//!
+//! The input is the run's moments in groups (`LeadSightings`), one for each node and lead. `learn`
+//! counts the faults that were tried, counts the moments, and then adds situations; see
+//! `add_situations`.
 //!
 //! An [`Intent`] says why the soak chose the run. `Intent::Aim` is a *targeted* run, which repeats
 //! a lead and injects faults at its targets.
@@ -29,7 +32,7 @@ use std::time::Duration;
 use tribunal_nemesis::{FaultKind, FaultReport, FileAction, parse_node};
 use tribunal_plan::Plan;
 use tribunal_record::fault_times::{began, faults_during};
-use tribunal_report::moment_memory::{MomentMemory, MomentTarget, Tries};
+use tribunal_report::moment_memory::{MomentMemory, MomentTarget, Situation, Tries};
 use tribunal_report::moments::{LONG_OUTAGE_SECONDS, Moment, MomentLead};
 use tribunal_report::run::RunReport;
 use tribunal_terminal::exit::Conclusion;
@@ -48,18 +51,18 @@ pub fn learn(
     plan: &Plan,
     report: &RunReport,
     intent: &Intent,
-    windows: Vec<LeadSightings>,
+    groups: Vec<LeadSightings>,
     can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     if let Intent::Aim(lead) = intent {
         count_tries(memory, plan, report, lead);
     }
-    count_moments(memory, &windows, matches!(intent, Intent::Aim(_)));
+    count_moments(memory, &groups, matches!(intent, Intent::Aim(_)));
     if let Some(ms) = typical_restart_ms(&report.faults) {
         memory.restart_ms = ms;
     }
 
-    let with_new_calls = keep_leads(memory, intent, report.verdict, windows, can_repeat);
+    let with_new_calls = keep_leads(memory, intent, report.verdict, groups, can_repeat);
     memory.forget_excess();
     with_new_calls
 }
@@ -70,7 +73,7 @@ fn keep_leads(
     memory: &mut MomentMemory,
     intent: &Intent,
     verdict: Conclusion,
-    windows: Vec<LeadSightings>,
+    groups: Vec<LeadSightings>,
     can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     match intent {
@@ -82,30 +85,32 @@ fn keep_leads(
         // repetitions would mostly repeat its failure.
         Intent::Blind | Intent::Aim(_) if verdict == Conclusion::Invalid => Vec::new(),
         Intent::Blind | Intent::Aim(_) | Intent::Explore(_) => {
-            add_situations(memory, windows, can_repeat)
+            add_situations(memory, groups, can_repeat)
         }
     }
 }
 
 /// Counts which faults of a targeted run hit their moments, and which missed them.
 ///
-/// There are two tallies. The moment's record counts the faults that really hit it, in any
-/// situation. The situation's target counts the attempts, and the times in a row that the moment
-/// never came.
+/// A targeted fault can hit its moment, come too late, or wait in vain. There are two tallies:
+///
+/// - The moment's record counts the hits, in all situations together.
+/// - The situation's target counts hits and late faults as tries, and the waits in vain as `misses`
+///   in a row.
 fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead: &MomentLead) {
     let Some(node) = parse_node(&lead.node) else {
         return;
     };
     // Misses do not count after a hit in a failed run: that hit may have left the node unable to
     // start.
-    let has_hit = report.faults.iter().any(|it| it.moment().is_some());
+    let has_hit = report.faults.iter().any(has_hit_its_moment);
     let counts_misses = !has_hit || report.verdict != Conclusion::Invalid;
 
     for fault in &report.faults {
         let Some(aim) = aim_of(plan, node, fault) else {
             continue;
         };
-        if fault.moment().is_some() && !was_cut_off_already(fault, &report.faults) {
+        if has_hit_its_moment(fault) && !was_cut_off_already(fault, &report.faults) {
             let first = Tries {
                 count: 0,
                 // The total time of all soaks so far.
@@ -120,7 +125,8 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
         let Some(target) = memory.situation_mut(lead).target_mut(&aim.moment) else {
             continue;
         };
-        if !fault.has_missed_moment() {
+        let has_waited_in_vain = fault.has_missed_moment();
+        if !has_waited_in_vain {
             *target.tried.entry(aim.fault).or_default() += 1;
             target.misses = 0;
         } else if counts_misses {
@@ -129,30 +135,39 @@ fn count_tries(memory: &mut MomentMemory, plan: &Plan, report: &RunReport, lead:
     }
 }
 
+fn has_hit_its_moment(fault: &FaultReport) -> bool {
+    fault.moment().is_some()
+}
+
+/// Returns whether a fault had a trigger to wait for.
+fn is_targeted(fault: &FaultReport) -> bool {
+    fault.after.is_some()
+}
+
 /// Returns whether an earlier targeted partition was still in place. A second partition changes
 /// nothing for its node.
 fn was_cut_off_already(fault: &FaultReport, all: &[FaultReport]) -> bool {
     let is_earlier_cut = |other: &&FaultReport| {
         other.fault == FaultKind::Partition
-            && other.after.is_some()
+            && is_targeted(other)
             && (began(other), other.id) < (began(fault), fault.id)
     };
     let in_place = faults_during(all, began(fault), began(fault));
     fault.fault == FaultKind::Partition && in_place.iter().any(is_earlier_cut)
 }
 
-/// Adds the run's moments to their records. An *occasion* is a window in which a moment came. A
+/// Adds the run's moments to their records. An *occasion* is a group in which a moment came. A
 /// targeted run (`is_repetition`) provokes its moments on purpose, so it adds no occasions.
-fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repetition: bool) {
-    // A node's moments under the plain load recur during every fault, so they count as only one
-    // occasion.
-    let mut routine = BTreeSet::new();
-    for window in windows {
-        let is_load_alone = window.lead.as_ref().is_some_and(MomentLead::is_load_alone);
-        for (moment, sighting) in &window.moments {
-            let is_occasion = !is_repetition && !routine.contains(&(window.node, moment));
+fn count_moments(memory: &mut MomentMemory, groups: &[LeadSightings], is_repetition: bool) {
+    // The moments that a node has without any fault recur during every fault, so they count as only
+    // one occasion. The groups without a fault come first.
+    let mut seen_without_fault = BTreeSet::new();
+    for group in groups {
+        let is_load_alone = group.lead.as_ref().is_some_and(MomentLead::is_load_alone);
+        for (moment, sighting) in &group.moments {
+            let is_occasion = !is_repetition && !seen_without_fault.contains(&(group.node, moment));
             if is_load_alone {
-                routine.insert((window.node, moment));
+                seen_without_fault.insert((group.node, moment));
             }
 
             let record = memory.record_mut(moment);
@@ -166,7 +181,7 @@ fn count_moments(memory: &mut MomentMemory, windows: &[LeadSightings], is_repeti
 /// Returns the median time until a restarted node was ready.
 fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
     // A targeted fault may have interrupted a start, which would distort the times.
-    if faults.iter().any(|it| it.after.is_some()) {
+    if faults.iter().any(is_targeted) {
         return None;
     }
 
@@ -175,95 +190,113 @@ fn typical_restart_ms(faults: &[FaultReport]) -> Option<u64> {
     times.get(times.len() / 2).copied()
 }
 
-/// Keeps each lead that has shown a new moment, and gives it the targets that the module's header
-/// lists. Returns the leads that have shown new calls.
+/// Adds targets to the situations of a run's leads. Returns the leads that have shown new calls.
+///
+/// A lead can get three sorts of target:
+///
+/// 1. *Routine* calls, which the load causes without any fault; see `add_routine_calls`.
+/// 2. Its new moments, which it owns.
+/// 3. Old calls that came while the node was doing something new; see `add_calls_during_new_work`.
 fn add_situations(
     memory: &mut MomentMemory,
-    windows: Vec<LeadSightings>,
+    groups: Vec<LeadSightings>,
     can_repeat: impl Fn(&MomentLead) -> bool,
 ) -> Vec<MomentLead> {
     let possible = memory.situations.iter().filter(|it| can_repeat(&it.lead));
     let targets = possible.flat_map(|it| &it.targets);
-    // A moment is known if a situation owns it, and has not missed it several times in a row.
+    // An owned moment becomes new again if faults have waited for it in vain several times in a
+    // row.
     let reliable = targets.filter(|it| it.is_own && it.is_reliable());
-    let mut known: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
+    let mut owned: BTreeSet<Moment> = reliable.map(|it| it.moment.clone()).collect();
 
     let mut with_new_calls = Vec::new();
-    for window in windows {
-        let Some(lead) = window.lead else {
+    for group in groups {
+        // A group has no lead if a targeted run cannot repeat its fault, such as a full disk.
+        let Some(lead) = group.lead else {
             continue;
         };
-        // `insert` is true for an unknown moment, and makes it known to the later windows.
-        let moments = window.moments.into_iter();
-        let (new, usual): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| known.insert(it.clone()));
+        // `insert` is true for a new moment, which is then old for the later groups.
+        let moments = group.moments.into_iter();
+        let (new, old): (Vec<_>, Vec<_>) = moments.partition(|(it, _)| owned.insert(it.clone()));
         let has_new_calls = new.iter().any(|(it, _)| it.is_on_file());
         if has_new_calls {
             with_new_calls.push(lead.clone());
         }
-        // A lead with a fault and new calls is kept for those calls. It gets its usual calls
-        // further below, without owning them.
+        // A lead with a fault and new calls is ranked by those calls. It must not own routine ones
+        // too.
         if lead.is_load_alone() || !has_new_calls {
-            add_routine_calls(memory, &lead, &usual);
+            add_routine_calls(memory, &lead, &old);
         }
         if new.is_empty() {
             continue;
         }
 
-        // `unusual_from` is the time at which the node began to do something new. `precursor` is
-        // the first new file that it created after an outage, with its time.
-        //
-        // `lead.first` is a targeted fault in whose recovery the moments came. Such a lead gets
-        // neither value, and so no usual calls: they could not be distinguished from the same calls
-        // before that fault.
-        let (unusual_from, precursor) = match (&lead.first, &lead.outage) {
+        // The moments may have come in the recovery from an earlier targeted fault, which
+        // `lead.first` then names. Such a lead gets no old calls, because they could not be told
+        // from the same calls before that fault.
+        let (new_work_from, new_file) = match (&lead.first, &lead.outage) {
             (Some(_), _) => (None, None),
-            (None, None) => (start_of_unusual(&new), None),
-            (None, Some(_)) => (start_of_unusual(&new), first_creation(&new)),
+            (None, None) => (start_of_new_work(&new), None),
+            (None, Some(_)) => (start_of_new_work(&new), first_creation(&new)),
         };
         let situation = memory.situation_mut(&lead);
         for (moment, _) in new {
             situation.join_target(owned_target(moment));
         }
-
-        // The call that does the harm may be a usual one at an unusual time, such as the write of a
-        // snapshot that was received. The situation does not own such a moment.
-        //
-        // A fault hits the first matching call, but a node may also write a snapshot of its own as
-        // it starts. So a call that followed the precursor is awaited only after it (`since`). Any
-        // other call is a target only if it never came before `unusual_from`.
-        for (moment, sighting) in usual.into_iter().filter(|(it, _)| it.is_on_file()) {
-            let mut target = unowned_target(moment);
-            if let Some((creation, at)) = &precursor
-                && *at <= sighting.last
-            {
-                target.since = Some(creation.clone());
-            }
-            if target.since.is_some() || unusual_from.is_some_and(|from| from <= sighting.first) {
-                situation.join_target(target);
-            }
-        }
+        add_calls_during_new_work(situation, old, new_work_from, new_file);
     }
     with_new_calls
 }
 
-/// Adds the calls that need no fault as targets of this lead, even if it has shown nothing new. The
-/// same call does different harm at a primary and at a standby, within a large value and between
-/// small ones, and in a long catch-up and under the plain load.
+/// Adds `old` calls as targets that the situation does not own. The call that does the harm may be
+/// an old one at a new time, such as the write of a snapshot that was received:
+///
+/// ```text
+/// 0 s  write snap/db      old   the node saves a snapshot of its own as it starts
+/// 1 s  create snap/tmp*   new   `new_file`, and `new_work_from`
+/// 2 s  write snap/db      old   the node installs the snapshot that it has received
+/// ```
+///
+/// A fault hits the first matching call, which would be the wrong one here. So a call that came
+/// after `new_file` is awaited only after that creation (`since`). Any other call becomes a target
+/// only if it never came before `new_work_from`.
+fn add_calls_during_new_work(
+    situation: &mut Situation,
+    old: Vec<(Moment, Sighting)>,
+    new_work_from: Option<Duration>,
+    new_file: Option<(Moment, Duration)>,
+) {
+    for (moment, sighting) in old.into_iter().filter(|(it, _)| it.is_on_file()) {
+        let mut target = unowned_target(moment);
+        if let Some((creation, at)) = &new_file
+            && *at <= sighting.last
+        {
+            target.since = Some(creation.clone());
+        }
+        if target.since.is_some() || new_work_from.is_some_and(|from| from <= sighting.first) {
+            situation.join_target(target);
+        }
+    }
+}
+
+/// Lets a lead own routine calls, even if other leads own them too. The same call does different
+/// harm at a primary and at a standby, within a large value and between small ones, and in a long
+/// catch-up and without any fault. So each `LeadClass` gets each routine call once.
 fn add_routine_calls(memory: &mut MomentMemory, lead: &MomentLead, seen: &[(Moment, Sighting)]) {
     let Some(class) = LeadClass::of(lead) else {
         return;
     };
-    let known = targets_where(memory, |other| LeadClass::of(other) == Some(class));
+    let in_class = targets_where(memory, |other| LeadClass::of(other) == Some(class));
     let routine = targets_where(memory, MomentLead::is_load_alone);
     // A catch-up that already has calls as targets gets no more. `ranking` takes the mean rarity of
     // a situation's own moments, which common calls would lower.
-    if class.is_catching_up && known.iter().any(Moment::is_on_file) {
+    if class.is_catching_up && in_class.iter().any(Moment::is_on_file) {
         return;
     }
 
     for (moment, _) in seen {
         let is_routine = lead.is_load_alone() || routine.contains(moment);
-        if moment.is_on_file() && is_routine && !known.contains(moment) {
+        if moment.is_on_file() && is_routine && !in_class.contains(moment) {
             let target = owned_target(moment.clone());
             memory.situation_mut(lead).join_target(target);
         }
@@ -284,8 +317,9 @@ fn targets_where(memory: &MomentMemory, fits: impl Fn(&MomentLead) -> bool) -> B
     targets.map(|it| it.moment.clone()).collect()
 }
 
-/// A class of leads that share their routine calls as targets: those with the same node and sizes,
-/// either under the plain load or in the catch-up after a long outage. Other leads have no class.
+/// Leads under which a routine call would do the same harm. They have the same node and the same
+/// sizes of values. Either they all have no fault, or they are all the catch-up after a long
+/// outage. Other leads have no class.
 #[derive(Clone, Copy, PartialEq)]
 struct LeadClass<'a> {
     node: &'a str,
@@ -318,7 +352,7 @@ fn first_creation(moments: &[(Moment, Sighting)]) -> Option<(Moment, Duration)> 
 
 /// Returns the time at which a node began to do something new, if these new moments show that it
 /// did.
-fn start_of_unusual(new: &[(Moment, Sighting)]) -> Option<Duration> {
+fn start_of_new_work(new: &[(Moment, Sighting)]) -> Option<Duration> {
     let (calls, lines): (Vec<_>, Vec<_>) = new.iter().partition(|(it, _)| it.is_on_file());
     let signs = match calls.len() {
         0 if lines.len() < NEW_LINES_MIN => return None,
@@ -344,7 +378,7 @@ mod tests {
     }
 
     /// Returns the sightings of these moments, one per second in the given order.
-    fn window(lead: MomentLead, moments: &[Moment]) -> LeadSightings {
+    fn group(lead: MomentLead, moments: &[Moment]) -> LeadSightings {
         let sightings = (0..).map(|seconds| Sighting {
             first: Duration::from_secs(seconds),
             last: Duration::from_secs(seconds),
@@ -388,17 +422,17 @@ mod tests {
             write("log"),
             line("is up"),
         ];
-        let windows = vec![
-            window(
+        let groups = vec![
+            group(
                 return_of("n1"),
                 &[write("lock"), write("log"), line("is up")],
             ),
-            window(return_of("n2"), &[write("log"), line("is up")]),
-            window(return_of("n3"), &received),
-            window(return_of("n4"), &[line("is slow"), write("log")]),
+            group(return_of("n2"), &[write("log"), line("is up")]),
+            group(return_of("n3"), &received),
+            group(return_of("n4"), &[line("is slow"), write("log")]),
         ];
         let mut memory = MomentMemory::default();
-        let with_new_calls = add_situations(&mut memory, windows, |_| true);
+        let with_new_calls = add_situations(&mut memory, groups, |_| true);
 
         assert_eq!(with_new_calls, [return_of("n1"), return_of("n3")]);
         let expected = [
@@ -420,8 +454,8 @@ mod tests {
             (Intent::Blind, Conclusion::Valid, 1),
         ] {
             let mut memory = MomentMemory::default();
-            let windows = vec![window(return_of("n1"), &[write("log")])];
-            keep_leads(&mut memory, &intent, verdict, windows, |_| true);
+            let groups = vec![group(return_of("n1"), &[write("log")])];
+            keep_leads(&mut memory, &intent, verdict, groups, |_| true);
             assert_eq!(memory.situations.len(), expected);
         }
     }
@@ -431,10 +465,10 @@ mod tests {
         let mut other_workload = lead_at("n2");
         other_workload.load.workload = "set".to_owned();
         let leads = [lead_at("n1"), lead_at("n2"), other_workload];
-        let windows = leads.map(|lead| window(lead, &[write("segment"), line("is up")]));
+        let groups = leads.map(|lead| group(lead, &[write("segment"), line("is up")]));
 
         let mut memory = MomentMemory::default();
-        let with_new_calls = add_situations(&mut memory, windows.into(), |_| true);
+        let with_new_calls = add_situations(&mut memory, groups.into(), |_| true);
 
         assert_eq!(with_new_calls, [lead_at("n1")]);
         let expected = ["n1 is up true", "n1 segment true", "n2 segment true"];
@@ -445,13 +479,13 @@ mod tests {
     fn a_long_catch_up_gets_the_routine_calls_even_if_it_shows_nothing_new() {
         let mut long_return = return_of("n1");
         long_return.outage.as_mut().unwrap().seconds = 12;
-        let windows = vec![
-            window(lead_at("n1"), &[write("segment")]),
-            window(return_of("n1"), &[write("segment"), write("recovery")]),
-            window(long_return.clone(), &[write("segment"), write("recovery")]),
+        let groups = vec![
+            group(lead_at("n1"), &[write("segment")]),
+            group(return_of("n1"), &[write("segment"), write("recovery")]),
+            group(long_return.clone(), &[write("segment"), write("recovery")]),
         ];
         let mut memory = MomentMemory::default();
-        add_situations(&mut memory, windows, |_| true);
+        add_situations(&mut memory, groups, |_| true);
 
         let targets = &memory.situation_mut(&long_return).targets;
         assert_eq!(*targets, [MomentTarget::new(write("segment"), true)]);
@@ -462,13 +496,13 @@ mod tests {
         let mut long_return = return_of("n1");
         long_return.outage.as_mut().unwrap().seconds = 12;
         let calls = [write("log"), write("received"), write("segment")];
-        let windows = vec![
-            window(lead_at("n1"), &[write("log"), write("segment")]),
-            window(long_return.clone(), &calls),
-            window(long_return, &calls),
+        let groups = vec![
+            group(lead_at("n1"), &[write("log"), write("segment")]),
+            group(long_return.clone(), &calls),
+            group(long_return, &calls),
         ];
         let mut memory = MomentMemory::default();
-        add_situations(&mut memory, windows, |_| true);
+        add_situations(&mut memory, groups, |_| true);
 
         assert_eq!(
             targets_of(&memory)[2..],
@@ -480,8 +514,8 @@ mod tests {
     fn a_lead_that_cannot_be_repeated_leaves_its_moments_to_another() {
         let mut memory = MomentMemory::default();
         for node in ["n5", "n3"] {
-            let windows = vec![window(return_of(node), &[write("received")])];
-            add_situations(&mut memory, windows, |lead| lead.node != "n5");
+            let groups = vec![group(return_of(node), &[write("received")])];
+            add_situations(&mut memory, groups, |lead| lead.node != "n5");
         }
         assert_eq!(
             targets_of(&memory),
@@ -507,13 +541,13 @@ mod tests {
     #[test]
     fn a_routine_call_is_no_less_rare_for_the_faults_of_its_run() {
         let both = [write("segment"), write("recovery")];
-        let windows = [
-            window(lead_at("n1"), &both[..1]),
-            window(return_of("n1"), &both),
-            window(return_of("n1"), &both),
+        let groups = [
+            group(lead_at("n1"), &both[..1]),
+            group(return_of("n1"), &both),
+            group(return_of("n1"), &both),
         ];
         let mut memory = MomentMemory::default();
-        count_moments(&mut memory, &windows, false);
+        count_moments(&mut memory, &groups, false);
 
         let counts = both.map(|it| memory.record_of(&it).map(|it| (it.count, it.occasions)));
         assert_eq!(counts, [Some((3, 1)), Some((2, 2))]);
@@ -525,13 +559,13 @@ mod tests {
             action: Some(FileAction::Create),
             ..line("received")
         };
-        let mut catch_up = window(return_of("n2"), &[write("snapshot"), received.clone()]);
+        let mut catch_up = group(return_of("n2"), &[write("snapshot"), received.clone()]);
         catch_up.moments.get_mut(&write("snapshot")).unwrap().last = Duration::from_secs(2);
 
         let mut memory = MomentMemory::default();
         add_situations(
             &mut memory,
-            vec![window(lead_at("n1"), &[write("snapshot")]), catch_up],
+            vec![group(lead_at("n1"), &[write("snapshot")]), catch_up],
             |_| true,
         );
         let target = memory

@@ -1,5 +1,12 @@
-//! The times that a system needs in a *steered* run: a run of a soak whose faults are planned,
-//! rather than random.
+//! Fits the faults of a soak's *steered* runs to the speed of the system, and to `--time`. A
+//! steered run has faults that the soak has planned, and usually this shape:
+//!
+//! ```text
+//! ── one node is away ── it returns ── kill, recovery, kill, recovery, … ── no faults ──
+//!       the outage                     targeted faults, at trigger points
+//! ```
+//!
+//! The *load* is this whole time, in which the clients work.
 
 use std::time::Duration;
 
@@ -8,9 +15,12 @@ use tribunal_plan::Plan;
 /// The time that a restarted node needs until its peers find it again.
 const REJOIN: Duration = Duration::from_millis(1_500);
 
-/// The time for the targeted faults of one run, unless its system is slow, and their highest
-/// number. An *aim* is one such fault with its trigger point.
+/// The time for the targeted faults of one run, unless its system is slow.
 const ATTACK_TIME: Duration = Duration::from_secs(30);
+
+/// The bounds on the number of targeted faults that a run has room for. Each but the first can also
+/// interrupt a recovery.
+const AIMS_MIN: usize = 2;
 const AIMS_MAX: usize = 12;
 
 /// The least time between the end of an outage and the end of the load.
@@ -18,15 +28,17 @@ const CALM_END: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 pub struct SteeringPace {
-    /// The time from the end of a node until it is back at work.
+    /// The time from the kill of a node until it is back at work.
     pub recovery: Duration,
     /// The shortest load that is worth the start and the checks of a run.
     least_load: Duration,
-    /// The length of the load, if the user has set it.
+    /// The length of the load, if the user has set it with `--time`.
     pub fixed_load: Option<Duration>,
 }
 
 impl SteeringPace {
+    /// `usual` is the plan that the user's options give, and `restart` is the measured time of a
+    /// node's restart.
     pub fn new(usual: &Plan, restart: Duration, least_load: Duration) -> SteeringPace {
         let time = usual.time;
         SteeringPace {
@@ -40,16 +52,20 @@ impl SteeringPace {
     /// for `outage`. A long outage is costly to repeat, so the faults get at least as much time as
     /// it took.
     pub fn aims_max(self, outage: Duration) -> usize {
-        let free_time = ATTACK_TIME.max(self.least_load).max(outage);
-        // With a fixed load, leave the other half for the outage and the recovery.
-        let time = self.fixed_load.map_or(free_time, |load| load / 2);
-        (time.div_duration_f64(self.recovery) as usize).clamp(2, AIMS_MAX)
+        let wanted_time = ATTACK_TIME.max(self.least_load).max(outage);
+        // With `--time`, the faults get half of the load. The rest is for the outage and the last
+        // recovery.
+        let time = self.fixed_load.map_or(wanted_time, |load| load / 2);
+        (time.div_duration_f64(self.recovery) as usize).clamp(AIMS_MIN, AIMS_MAX)
     }
 
+    /// Returns whether a fault that ends at this time fits into the load.
     pub fn has_room_until(self, end: Duration) -> bool {
         self.fixed_load.is_none_or(|load| end + CALM_END <= load)
     }
 
+    /// Returns the length of the load for faults that need this time. Unless `--time` fixes it, it
+    /// is in whole seconds.
     pub fn load_for(self, needed: Duration) -> Duration {
         let needed = needed.max(self.least_load).as_secs_f64().ceil();
         self.fixed_load.unwrap_or(Duration::from_secs_f64(needed))

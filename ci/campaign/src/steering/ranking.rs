@@ -1,9 +1,26 @@
-//! Ranks the pairs of moment and fault that a soak should try next. A *moment* is a kind of log
-//! line, or of system *call* on a file, at a node. A *situation* is a *lead* (a load and an outage)
-//! with the moments that followed it. Its *own* moments are those that no earlier situation had. An
-//! *aim* is a fault at a moment.
+//! Decides which trigger points a soak's next targeted run should hit, and with which kind of
+//! fault.
 //!
-//! The weights are judgement, not measurement. Only their order matters much.
+//! The soak's memory is a list of `Situation`s. Each has a *lead*, the conditions to repeat, such
+//! as "n3 returns after 12 s". It also has *targets*: the trigger points that followed, which the
+//! code calls *moments*. A moment is a kind of log line, or of file operation (a *call*). There are
+//! two sorts of target:
+//!
+//! - An *own* moment is a reason why the situation is kept, such as the creation of a snapshot that
+//!   was received.
+//! - Any other is a common call that came during that work, such as a write to the database. Its
+//!   `since` may name a new call that came first. The fault then waits for that call, so that it
+//!   does not hit an earlier, ordinary write.
+//!
+//! An `Attack` is one situation with one kind of fault, at its best targets. Its score is:
+//!
+//! ```text
+//! weight of a target = rarity × novelty × weight_of_moment × reliability
+//! score              = weight of the fault × weight_of_lead × dueness × the sum of the targets' weights
+//! ```
+//!
+//! Both also get a random `JITTER`. The weights are judgement, not measurement. Only their order
+//! matters much.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -35,8 +52,8 @@ const LINE_WEIGHT: f64 = 0.3;
 /// folder when it recovers, and a kill at any of them leaves the same files.
 const IDLE_SYNC_WEIGHT: f64 = 0.1;
 
-/// The weights of a pair that was tried only in other situations, and of one that was tried in this
-/// situation.
+/// The novelty of a fault that was tried at this moment only in other situations, and of one that
+/// was tried in this situation.
 const TRIED_ELSEWHERE_WEIGHT: f64 = 0.6;
 const TRIED_HERE_WEIGHT: f64 = 0.02;
 
@@ -53,7 +70,7 @@ const LONG_OUTAGE_WEIGHT: f64 = 3.0;
 /// under another has to be rarer to rank as high.
 const OTHER_WORKLOAD_WEIGHT: f64 = 0.4;
 
-/// A random factor, so that parallel parts of a soak try different pairs among those of similar
+/// A random factor, so that parallel parts of a soak choose differently among targets of similar
 /// weight.
 const JITTER: std::ops::Range<f64> = 0.75..1.25;
 
@@ -62,14 +79,16 @@ pub struct Attack {
     pub lead: MomentLead,
     /// The targeted faults, each with the number of its earlier tries in this situation.
     pub aims: Vec<(Aim, u64)>,
-    /// For some of the moments, the call that must come first.
+    /// The `since` of each target that has one: the call that must come first.
     pub precursors: BTreeMap<Moment, Moment>,
-    /// The share of the situation's own moments that did not come the last time.
+    /// The share of the situation's own moments that did not come the last time. The outage is
+    /// lengthened in proportion.
     pub miss_share: f64,
     score: f64,
 }
 
 impl Attack {
+    /// Returns whether the fault is new at any of these moments, in this situation.
     pub fn has_untried_pair(&self) -> bool {
         self.aims.iter().any(|(_, tries)| *tries == 0)
     }
@@ -94,7 +113,7 @@ pub fn rank(
 ) -> Vec<Attack> {
     // The number of targeted faults in a run without an outage.
     let aims_max = pace.aims_max(Duration::ZERO);
-    let rankers = AIMED_KINDS.map(|(fault, weight)| PairRanker {
+    let rankers = AIMED_KINDS.map(|(fault, weight)| FaultRanker {
         memory,
         fault,
         fault_weight: weight,
@@ -138,13 +157,13 @@ pub fn kinds_at(usual: &Plan, node: Node) -> Vec<FaultKind> {
     kinds
 }
 
-struct WeighedPair<'a> {
+struct WeighedTarget<'a> {
     target: &'a MomentTarget,
     weight: f64,
 }
 
-/// Weighs the pairs of one kind of fault.
-struct PairRanker<'a> {
+/// Scores the attacks with one kind of fault.
+struct FaultRanker<'a> {
     memory: &'a MomentMemory,
     fault: FaultKind,
     fault_weight: f64,
@@ -154,31 +173,31 @@ struct PairRanker<'a> {
     can_intercept: bool,
 }
 
-impl PairRanker<'_> {
-    /// Returns the attack with a situation's best pairs, or `None` if it has no moment to target.
+impl FaultRanker<'_> {
+    /// Returns the attack on a situation's best targets, or `None` if it has no moment to target.
     fn attack(&self, situation: &Situation, rng: &mut ChaCha8Rng) -> Option<Attack> {
-        let of_place = self.rarity_of_place(situation);
-        let mut pairs = Vec::new();
+        let of_new_work = self.rarity_of_new_work(situation);
+        let mut weighed = Vec::new();
         for target in situation.targets.iter().filter(|it| self.is_aimable(it)) {
-            // `since` is a new call that must come before this moment. The moment is then as rare
-            // as that call.
+            // A common call is worth a fault only because it comes during something rare. So it
+            // takes on the rarity of its `since`, or else that of the situation's own moments.
             let rarity = if target.is_own || target.since.is_some() {
                 self.rarity(target)
             } else {
-                of_place
+                of_new_work
             };
-            let weight = rarity * self.promise(target) * rng.random_range(JITTER);
-            pairs.push(WeighedPair { target, weight });
+            let weight = rarity * self.worth(target) * rng.random_range(JITTER);
+            weighed.push(WeighedTarget { target, weight });
         }
-        pairs.sort_by(|one, other| other.weight.total_cmp(&one.weight));
+        weighed.sort_by(|one, other| other.weight.total_cmp(&one.weight));
         let outage = situation.lead.outage.as_ref().map(Outage::length);
         let aims_max = self.pace.aims_max(outage.unwrap_or_default());
-        pairs.truncate(aims_max);
+        weighed.truncate(aims_max);
 
-        let of_situation = self.weight_of_lead(&situation.lead) * self.turn(situation, aims_max);
-        let of_pairs: f64 = pairs.iter().map(|pair| pair.weight).sum();
+        let of_situation = self.weight_of_lead(&situation.lead) * self.dueness(situation, aims_max);
+        let of_targets: f64 = weighed.iter().map(|it| it.weight).sum();
 
-        let aims = pairs.into_iter().map(|WeighedPair { target, .. }| {
+        let aims = weighed.into_iter().map(|WeighedTarget { target, .. }| {
             let aim = Aim {
                 moment: target.moment.clone(),
                 fault: self.fault,
@@ -194,7 +213,7 @@ impl PairRanker<'_> {
                 .filter_map(|it| Some((it.moment.clone(), it.since.clone()?)))
                 .collect(),
             miss_share: miss_share(situation),
-            score: self.fault_weight * of_situation * of_pairs * rng.random_range(JITTER),
+            score: self.fault_weight * of_situation * of_targets * rng.random_range(JITTER),
         };
         (!attack.aims.is_empty()).then_some(attack)
     }
@@ -210,9 +229,10 @@ impl PairRanker<'_> {
         weight
     }
 
-    /// Returns how due a situation is for this fault, from 0 to 1. The first attack on a situation
-    /// has the best kind of fault, however often that kind was used elsewhere.
-    fn turn(&self, situation: &Situation, aims_max: usize) -> f64 {
+    /// Returns a factor from 0 to 1, which falls as this situation and this kind of fault get
+    /// tries. For a situation without any try, it is 1 for all kinds. Its first attack then has the
+    /// kind with the highest weight, however often that was used elsewhere.
+    fn dueness(&self, situation: &Situation, aims_max: usize) -> f64 {
         let tries = situation.targets.iter().flat_map(|it| it.tried.values());
         match tries.sum() {
             0 => 1.0,
@@ -226,8 +246,8 @@ impl PairRanker<'_> {
         is_visible && record.is_some_and(|it| it.can_be_aimed_at())
     }
 
-    /// Returns how much may be learnt from this fault at a moment, from 0 to 1.
-    fn promise(&self, target: &MomentTarget) -> f64 {
+    /// Returns the factors of a target's weight other than its rarity, from 0 to 1.
+    fn worth(&self, target: &MomentTarget) -> f64 {
         let (fault, record) = (self.fault, self.memory.record_of(&target.moment));
         let novelty = match target.tried.get(&fault) {
             Some(count) => TRIED_HERE_WEIGHT / *count as f64,
@@ -238,10 +258,10 @@ impl PairRanker<'_> {
             }
             None => 1.0,
         };
-        novelty * self.weight_of(&target.moment) * reliability(target)
+        novelty * self.weight_of_moment(&target.moment) * reliability(target)
     }
 
-    fn weight_of(&self, moment: &Moment) -> f64 {
+    fn weight_of_moment(&self, moment: &Moment) -> f64 {
         let has_record = |action| {
             let action = Some(action);
             self.memory
@@ -262,8 +282,8 @@ impl PairRanker<'_> {
         }
     }
 
-    /// Returns the rarity of a moment, from 0 to 1. It is 1 if only one fault, or the load of only
-    /// one run, has ever led to the moment.
+    /// Returns the rarity of a moment, or of its `since`, from 0 to 1. It is 1 if only one fault,
+    /// or the load of only one run, has ever led to the moment.
     fn rarity(&self, target: &MomentTarget) -> f64 {
         let record = self
             .memory
@@ -271,9 +291,9 @@ impl PairRanker<'_> {
         1.0 / record.map_or(1, |it| it.occasions.max(1)) as f64
     }
 
-    /// Returns the rarity of a usual call in this situation: the mean rarity of the situation's own
-    /// moments, as far as they still come.
-    fn rarity_of_place(&self, situation: &Situation) -> f64 {
+    /// Returns the mean rarity of a situation's own calls, or of its own lines if it has no calls.
+    /// Those that have stopped coming count less.
+    fn rarity_of_new_work(&self, situation: &Situation) -> f64 {
         let own = situation.targets.iter().filter(|it| it.is_own);
         let (calls, lines): (Vec<_>, Vec<_>) = own.partition(|it| it.moment.is_on_file());
         let (signs, weight) = if calls.is_empty() {
@@ -299,6 +319,7 @@ fn tries_of(memory: &MomentMemory, fault: FaultKind) -> u64 {
     tries.map(|it| it.count).sum()
 }
 
+/// Returns a factor that falls each time that a fault waits for the moment in vain.
 fn reliability(target: &MomentTarget) -> f64 {
     MISS_WEIGHT.powi(target.misses as i32)
 }

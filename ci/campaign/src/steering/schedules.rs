@@ -1,7 +1,10 @@
-//! Writes the schedule of a soak's *steered* run. An exploration keeps a node away to see what it
-//! does on its return. That reveals *moments*: kinds of file operation and log line. The load and
-//! the outage that led to them are their *lead*. An attack repeats a lead, and injects faults at
-//! its moments. Each such fault is an *aim*.
+//! Writes the schedules for the two kinds of run in which a soak plans the faults itself:
+//!
+//! - `explore` keeps a node away, to see what it does on its return. Say that n3 renames a snapshot
+//!   file after 12 s away. That is a trigger point, which the code calls a *moment*. The load and
+//!   the outage are its *lead*.
+//! - `attack` repeats a lead, and injects faults at its moments: it keeps n3 away again, and kills
+//!   it at that rename. Each such targeted fault is an `Aim`.
 //!
 //! ```text
 //!   explore   load ── away ── back ── away for longer ── back ── …
@@ -12,7 +15,8 @@
 //! A node that is ended while it catches up must begin again. So one outage serves several targeted
 //! faults, and each but the first also interrupts a recovery.
 //!
-//! The parameter `usual` is the soak's plan without random options.
+//! The parameter `usual` is the plan that the user's options give. `pace.recovery` is the time from
+//! a kill until the node is back at work, and `pace.fixed_load` is `--time`.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -60,7 +64,8 @@ const SILENCED_FOR: Duration = Duration::from_secs(2);
 /// call before.
 const REPEAT_ORDINAL_MAX: u64 = 4;
 
-/// The number of changes of leader at the end of an outage, if there is time.
+/// Some outages also have changes of leader, so that the node returns to a cluster that has held
+/// elections without it. This is their number, if there is time.
 const LEADER_CHANGES: u32 = 3;
 const LEADER_CHANGE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -79,6 +84,7 @@ pub fn explore(usual: &Plan, outages: &[Outage], pace: SteeringPace) -> Option<S
     } else {
         STEADY_LOAD
     };
+    // With `--time`, leave at least three quarters of the load for the outages.
     let mut at = pace
         .fixed_load
         .map_or(steady, |load| whole_ms(load / 4).min(steady));
@@ -100,6 +106,8 @@ pub fn attack(
     rng: &mut ChaCha8Rng,
 ) -> Option<SteeredSchedule> {
     let (lead, mut faults) = (&attack.lead, Vec::new());
+    // The time from which the targeted faults wait for their moments, and the time at which the
+    // node returns.
     let (mut waits_from, mut back_at) = (SECOND, SECOND);
     if let Some(outage) = &lead.outage {
         // `miss_share` is the share of the lead's moments that did not come the last time.
@@ -107,13 +115,16 @@ pub fn attack(
         let lasts = whole_ms(lasts.min(OUTAGE_MAX));
         faults = keep_away(usual, outage, SECOND, lasts)?;
         back_at += lasts;
-        // If the moments came only after the node's return, the faults need not wait any earlier.
-        if !outage.is_under_way {
+        // The moments came either during the outage, or after the return. In the second case, the
+        // faults need not wait any earlier.
+        let came_during_outage = outage.is_under_way;
+        if !came_during_outage {
             waits_from = back_at - HEAD_START;
         }
     }
 
-    // If the moments came in the recovery from another targeted fault, repeat that fault first.
+    // If the moments came in the recovery from another targeted fault, `lead.first` is that fault.
+    // Repeat it before the others. Each fault is paired with the number of its earlier tries.
     let first = lead.first.iter().map(|aim| (aim, 0));
     let aims = Vec::from_iter(first.chain(attack.aims.iter().map(|(aim, tries)| (aim, *tries))));
     let aims_end = waits_from + pace.recovery * aims.len() as u32;
@@ -133,9 +144,12 @@ pub fn attack(
         } else {
             waits_from
         };
+        // A first try waits for the call's first occurrence. Each further try may wait for a later
+        // one.
         let ordinals = 1..=REPEAT_ORDINAL_MAX.min(tries + 1);
         let mut fault = aimed_fault(usual, aim, ordinals, (node, at), rng)?;
-        // A precursor is a call that must come before the moment counts.
+        // A common call may count only after a rare one, its precursor, such as the creation of a
+        // snapshot.
         fault.since = attack.precursors.get(&aim.moment).and_then(as_precursor);
         faults.push(fault);
     }
@@ -182,7 +196,9 @@ fn aimed_fault(
         SILENCED_FOR
     };
     let mut fault = fault_on(usual, aim.fault, node, at, lasts)?;
-    // Choose the kind of cut at random, unless the harness carries the nodes' messages one by one.
+    // Choose the kind of cut at random, unless the harness relays single messages. A cut must then
+    // lose them. One that only held a message would deliver it in the end, even if its sender
+    // forgot to send it again.
     if fault.cut.is_some() && !usual.system.info.sends_lines() {
         fault.cut = Cut::DEFAULT.choose(rng).copied();
     }

@@ -1,9 +1,19 @@
-//! Collects the *moments* of a finished run: the kinds of file operation and log line at each node.
-//! Groups them by their *lead*, the load and the fault that preceded them. A soak can repeat a lead
-//! to bring its moments about again.
+//! Looks through a soak's finished run for trigger points, at which later runs can inject faults.
 //!
-//! A *steered* run has planned faults: it keeps one node away, in an *outage*, or injects
-//! *targeted* faults at moments.
+//! The code calls a trigger point a `Moment`. It is a kind of event and not a time: a file
+//! operation or a log line with its numbers masked, such as `create snap/tmp*`. To bring one about
+//! again, a run must repeat its conditions, the `MomentLead`: the node, the load, and the fault
+//! that came before. `collect` groups the moments by these:
+//!
+//! ```text
+//! node  lead                                   moments
+//! n3    only the load                          write wal/*, sync wal/*
+//! n1    the load, while n3 is down for 12 s    write wal/*, log `lost peer *`
+//! n3    the load, after n3 was down for 12 s   create snap/tmp*, rename snap/tmp*
+//! ```
+//!
+//! The fault in a lead is either an `Outage`, which keeps one node away, or a *targeted* fault (an
+//! `Aim`), which itself came at a moment. A run with such planned faults is *steered*.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
@@ -44,6 +54,7 @@ pub struct LeadSightings {
     pub moments: BTreeMap<Moment, Sighting>,
 }
 
+/// The first and the last time at which a moment came within its group, and how often it came.
 #[derive(Clone, Copy)]
 pub struct Sighting {
     pub first: Duration,
@@ -51,7 +62,8 @@ pub struct Sighting {
     pub count: u64,
 }
 
-/// The cause of a moment at a node: the index of a fault, and whether its heal had begun.
+/// The cause of a moment at a node: the index of a fault, and whether its heal had begun. `None`
+/// means only the load.
 type Cause = Option<(usize, bool)>;
 
 /// Groups a run's moments by their lead. The groups of the plain load come first, and then the
@@ -62,7 +74,9 @@ pub fn collect(
     load: &LoadChoice,
     intent: &Intent,
 ) -> Vec<LeadSightings> {
-    // The changes of leaders in a steered run are part of its outage.
+    // A steered run may also disturb the leader during an outage. These are its only faults that
+    // choose their node by a role. The outage's `has_leader_changes` stands for them, so they are
+    // no causes of their own.
     let is_cause = |fault: &&FaultReport| {
         let is_leader_change = plan.series.is_steered() && fault.has_hit_role();
         fault.outcome != Outcome::Skipped && !is_leader_change
@@ -78,7 +92,7 @@ pub fn collect(
             .into_iter()
             .filter(|at| report.activity.load.contains(at))
         {
-            let window = counts
+            let group = counts
                 .entry((find_cause(&faults, &name, at), node))
                 .or_default();
             let unseen = Sighting {
@@ -86,18 +100,18 @@ pub fn collect(
                 last: at,
                 count: 0,
             };
-            let sighting = window.entry(moment.clone()).or_insert(unseen);
+            let sighting = group.entry(moment.clone()).or_insert(unseen);
             sighting.last = at;
             sighting.count += 1;
         }
     }
 
-    let windows = counts.into_iter().map(|((cause, node), moments)| {
+    let groups = counts.into_iter().map(|((cause, node), moments)| {
         let plain = MomentLead {
             node: node_name(node),
             load: load.clone(),
             outage: None,
-            // No targeted fault has preceded these moments.
+            // This field names a targeted fault that must come first. There is none here.
             first: None,
         };
         let lead = match cause {
@@ -110,7 +124,7 @@ pub fn collect(
             moments,
         }
     });
-    windows.collect()
+    groups.collect()
 }
 
 fn calls(plan: &Plan, report: &RunReport) -> Vec<(Node, Moment, Vec<Duration>)> {
@@ -178,20 +192,21 @@ pub fn aim_of(plan: &Plan, node: Node, fault: &FaultReport) -> Option<Aim> {
 /// fault on any node.
 fn find_cause(faults: &[&FaultReport], node: &str, at: Duration) -> Cause {
     let lasts = |(_, fault): &(usize, &&FaultReport)| {
-        let window = fault_window(fault);
-        window.start <= at && at < window.end.saturating_add(AFTERMATH)
+        let span = fault_window(fault);
+        span.start <= at && at < span.end.saturating_add(AFTERMATH)
     };
     let mut lasting = faults.iter().enumerate().rev().filter(lasts);
-    let own = lasting
+    let on_this_node = lasting
         .clone()
         .find(|(_, it)| it.targets.iter().any(|name| name == node));
-    let (index, fault) = own.or_else(|| lasting.next())?;
+    let (index, fault) = on_this_node.or_else(|| lasting.next())?;
 
     let heal = fault.times.heal_began_ns.map(Duration::from_nanos);
     Some((index, heal.is_some_and(|heal| heal <= at)))
 }
 
-/// Adds a fault to the `plain` lead of a node. `None` if a steered run cannot repeat it.
+/// Adds a fault to the `plain` lead of a node, which has only the load. `None` if a steered run
+/// cannot repeat the fault. `intent` says why the soak made this run.
 fn lead_after(
     plan: &Plan,
     fault: &FaultReport,
@@ -199,15 +214,22 @@ fn lead_after(
     plain: MomentLead,
     intent: &Intent,
 ) -> Option<MomentLead> {
-    let is_own = fault.targets.contains(&plain.node);
-    // A steered run can repeat only the kinds of fault that it can target. A node that is shutting
-    // down cannot get a second fault, while one that is only cut off can.
-    if !is_aimed_kind(fault.fault) || is_own && !is_healing && fault.fault != FaultKind::Partition {
+    // A steered run has only a few kinds of fault, such as kills and partitions.
+    if !is_aimed_kind(fault.fault) {
+        return None;
+    }
+    // The moments of a node that is shutting down are of no use, because it cannot get a second
+    // fault. A node that is only cut off can.
+    let is_on_this_node = fault.targets.contains(&plain.node);
+    let is_node_stopping = is_on_this_node && !is_healing && fault.fault != FaultKind::Partition;
+    if is_node_stopping {
         return None;
     }
 
-    // A lead has at most one targeted fault, and only on its own node.
-    if fault.after.is_some() {
+    // The moments followed a targeted fault. Their lead is the one that this run repeated, with
+    // that fault in `first`. A lead has at most one such fault, and only on its own node.
+    let is_targeted = fault.after.is_some();
+    if is_targeted {
         let Intent::Aim(repeated) = intent else {
             return None;
         };
@@ -216,14 +238,14 @@ fn lead_after(
             first,
             ..repeated.clone()
         };
-        return (is_own && repeated.first.is_none()).then_some(lead);
+        return (is_on_this_node && repeated.first.is_none()).then_some(lead);
     }
 
     // Otherwise the fault is an outage, which must have kept one known node away.
     let away = match &fault.targets[..] {
         // A partition without two sides keeps no single node away.
         _ if !fault.shape.is_none_or(Shape::has_sides) => return None,
-        _ if is_own => &plain.node,
+        _ if is_on_this_node => &plain.node,
         [only] => only,
         _ => return None,
     };
@@ -236,11 +258,12 @@ fn lead_after(
         is_under_way: !is_healing,
     };
     match intent {
-        // These runs did not plan the outage. An exploring run did, as part of a *ladder* of ever
-        // longer ones.
+        // These runs had the outage by chance or from a scenario, so it stays as it was measured.
         Intent::Opening | Intent::Blind | Intent::Stretch => {}
+        // This run planned its outages, perhaps with changes of leader.
         Intent::Explore(ladder) => outage.has_leader_changes = ladder.has_leader_changes,
-        // Use the planned length. This is the same outage, although it was run with a margin.
+        // This run repeated a lead, and made its outage somewhat longer to be safe. Use the
+        // original length, so that the moments are added to that lead and not to a new one.
         Intent::Aim(repeated) => {
             let planned = repeated.outage.as_ref()?;
             outage.seconds = planned.seconds;

@@ -1,6 +1,28 @@
-//! Stretches: runs of a soak at sizes and lengths that no other run has. They are a large state
-//! behind a slow link, many large values that a node misses, and a long silent cut. *Ballast* is
-//! the extra data that they write.
+//! Writes the scripts of a soak's three *stretches*: runs that need more data or time than any
+//! other run has.
+//!
+//! - `large-state`: a node misses 200,000 new keys, and must catch up under load over a link with
+//!   50 ms of delay. This finds a replica that gets snapshot after snapshot, and never the log.
+//! - `large-values`: a node misses 100 MB in values of 256 KiB. This finds a message that exceeds a
+//!   limit, and is never sent.
+//! - `silent-cut`: a node loses all packets for 62 s. Ten seconds later, as many other nodes are
+//!   killed as the contract allows, and the rest must serve. This finds connections that wait for
+//!   TCP's next retransmission.
+//!
+//! Each script first names that node `away`. *Ballast* is the extra data that it misses. This is
+//! `large-state`:
+//!
+//! ```text
+//! away = follower
+//! load off
+//! pause away
+//! await 200000 keys --within 45s --optional    writes the ballast
+//! load on
+//! heal away
+//! delay away --strength 50ms
+//! hold 10s
+//! await catch-up at away --optional
+//! ```
 //!
 //! Each takes a minute or two, and has little to vary. So all three come once, in the middle of a
 //! short soak, as far as its time allows. In a long soak, they then take turns now and then.
@@ -36,8 +58,9 @@ const SLOW_LINK: &str = "delay away --strength 50ms";
 /// next after at least 102 s. A node that relies on TCP then stays silent for 40 s after the heal.
 const SILENCE: &str = "hold 62s";
 
-/// The pause after the silent cut. A cluster that has evicted the silent node needs all the others
-/// to take it back. The rest of the 40 s of TCP's silence is the usual limit for a recovery.
+/// The pause between the silent cut and the kills. A cluster may have evicted the silent node, and
+/// need all the others to take it back. A node that relies on TCP stays silent for another 30 s
+/// after this pause. That is the usual limit for a recovery, so the run can still catch it.
 const REJOIN: &str = "sleep 10s";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +110,7 @@ impl StretchQueue {
 
 /// Writes the steps of stretches, as far as the system and the user's flags allow them.
 struct StretchWriter<'a> {
+    /// The plan that the user's options give.
     usual: &'a Plan,
     service: &'a ServiceLayout,
     /// True if the nodes run in the virtual network, which can delay and drop packets.
@@ -97,9 +121,9 @@ struct StretchWriter<'a> {
 }
 
 impl Stretch {
-    /// Returns the sizes of the run's values. The ballast is large anyway. But large ballast
-    /// consists of texts, and the client is only known to accept texts if the run has large values
-    /// too.
+    /// Returns the sizes of the workload's values. Large ballast consists of texts, and a plan
+    /// allows texts in its ballast only if its workload has them too. So that stretch needs mixed
+    /// sizes.
     pub fn sizes(self) -> Sizes {
         match self {
             Stretch::LargeValues => Sizes::Mixed,
@@ -112,27 +136,26 @@ impl Stretch {
     pub fn write_script(self, usual: &Plan) -> Option<Script> {
         let layout = usual.layout();
         let service = layout.services.iter().find(|it| it.has_clients)?;
-        // `cast` assigns the nodes their parts in the script, and writes its steps.
-        let mut cast = StretchWriter {
+        let mut writer = StretchWriter {
             usual,
             service,
             has_switch: layout.has_switch,
             of: String::new(),
         };
         if layout.is_composed() {
-            cast.of = format!(" of {}", service.name);
+            writer.of = format!(" of {}", service.name);
         }
 
         let (name, steps) = match self {
-            Stretch::LargeState => ("large-state", cast.large_state()),
-            Stretch::LargeValues => ("large-values", cast.large_values()?),
-            Stretch::SilentCut => ("silent-cut", cast.silent_cut()?),
+            Stretch::LargeState => ("large-state", writer.large_state()),
+            Stretch::LargeValues => ("large-values", writer.large_values()?),
+            Stretch::SilentCut => ("silent-cut", writer.silent_cut()?),
         };
         if !layout.has_workload || steps.is_empty() {
             return None;
         }
 
-        let steps = [cast.name_away()].into_iter().chain(steps);
+        let steps = [writer.name_away()].into_iter().chain(steps);
         Some(Script::generated(
             name,
             steps.map(|it| generated_step(&it)).collect(),
@@ -154,7 +177,7 @@ impl StretchWriter<'_> {
     fn large_state(&self) -> Vec<String> {
         let mut steps = Vec::new();
         if self.has_ballast(None) {
-            steps = self.miss(
+            steps = self.miss_ballast(
                 MANY_KEYS,
                 &[FaultKind::Pause, FaultKind::Partition, FaultKind::Kill],
             );
@@ -174,7 +197,7 @@ impl StretchWriter<'_> {
         if !self.has_ballast(Some("text")) {
             return None;
         }
-        let mut steps = self.miss(
+        let mut steps = self.miss_ballast(
             LARGE_VALUES,
             &[FaultKind::Kill, FaultKind::Partition, FaultKind::Pause],
         );
@@ -182,9 +205,9 @@ impl StretchWriter<'_> {
         Some(steps)
     }
 
-    /// Returns the steps for a silent cut. It is made by packet loss, since the heal of a partition
-    /// would wake TCP. Then enough other nodes are killed that the cluster needs the node that was
-    /// cut off.
+    /// Returns the steps for a silent cut. It is made by packet loss, which leaves TCP to its own
+    /// timers. The heal of a partition would get the connections going again at once. Then enough
+    /// other nodes are killed that the cluster needs the node that was cut off.
     fn silent_cut(&self) -> Option<Vec<String>> {
         if !self.may_hit_packets(FaultKind::Loss) || !self.service.allows(FaultKind::Partition, 1) {
             return None;
@@ -216,7 +239,7 @@ impl StretchWriter<'_> {
 
     /// Returns steps that keep the node away while the ballast is written, by the first of `kinds`
     /// that it may get. If the system needs all its nodes, the node restarts afterwards instead.
-    fn miss(&self, ballast: &str, kinds: &[FaultKind]) -> Vec<String> {
+    fn miss_ballast(&self, ballast: &str, kinds: &[FaultKind]) -> Vec<String> {
         let mut steps = Vec::from(["load off", ballast, "load on"].map(str::to_owned));
         let kind = kinds.iter().find(|it| self.service.allows(**it, 1));
         match kind {
@@ -239,6 +262,8 @@ impl StretchWriter<'_> {
         self.service.is_cluster.then(|| step.to_owned())
     }
 
+    /// Returns whether the workload can write ballast with this text, or with a small number for
+    /// `None`.
     fn has_ballast(&self, text: Option<&str>) -> bool {
         let Plan {
             load,
@@ -252,8 +277,7 @@ impl StretchWriter<'_> {
             return false;
         }
         let workload = load.make_workload(system, checks, *seed);
-        // Ask for the first write of ballast. It writes `text`, or a small number if that is
-        // `None`.
+        // Ask for the first write of ballast.
         load.ballast(&*workload, 0, text).is_some()
     }
 

@@ -1,7 +1,16 @@
 //! Starts the services of a system concurrently, each as soon as its dependencies are ready.
 //!
-//! Only the first start runs `prepare`, `setup` and the services with `once`. Later starts find
-//! their results on the disks.
+//! At the first start of a cluster, each service goes through these steps:
+//!
+//! 1. Wait for the services in its `depends-on`.
+//! 2. Run the manifest's `prepare` commands, which create a node's files, and start the processes.
+//! 3. Probe the nodes until all are ready. Meanwhile, a `StartWatch` decides when to give up.
+//! 4. Run the manifest's `setup` commands against the running service.
+//!
+//! A service with `once`, such as a migration, is instead run to its end after step 1.
+//!
+//! A later start, after all nodes were killed, skips `prepare`, `setup` and the services with
+//! `once`, because their results are on the disks.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -21,9 +30,10 @@ use super::start_watch::{StartFailure, StartWatch, WAIT_NOTICE};
 use crate::commands;
 use crate::live::LiveCluster;
 
-/// The longest time that a container waits for a `service_started` dependency to be ready. Docker
-/// does not wait, but is so slow that many Compose files work anyway. The wait is limited because
-/// the dependency may need this container first, as the members of a cluster do.
+/// The longest time that a container waits for a dependency to be ready, if its Compose file only
+/// asks for `service_started`. Docker does not wait, but is so slow that many Compose files work
+/// anyway. The wait is limited because the dependency may need this container first, as the members
+/// of a cluster do.
 const HEAD_START: Duration = Duration::from_secs(3);
 
 /// A callback that receives a node that is not ready, and the reason.
@@ -45,7 +55,8 @@ struct StackStart<'a> {
     started: watch::Sender<BTreeMap<String, Option<Duration>>>,
 }
 
-/// Starts all services for the first time. Returns the time that each took to become ready.
+/// Starts all services for the first time. Returns the time that each took to become ready. A slow
+/// system would not notice short faults, so the run later scales its faults by these times.
 pub(super) async fn start_first(
     cluster: &LiveCluster,
     watch: &StartWatch<'_>,
@@ -73,11 +84,11 @@ pub fn restart_limit(cluster: &LiveCluster) -> Duration {
 }
 
 fn limit_until_ready(cluster: &LiveCluster, service: &StackService) -> Duration {
-    let needed = service
+    let dependencies = service
         .depends_on
         .iter()
         .filter_map(|name| cluster.stack().service(name));
-    let waiting = needed
+    let waiting = dependencies
         .map(|it| limit_until_ready(cluster, it))
         .max()
         .unwrap_or_default();
@@ -85,12 +96,8 @@ fn limit_until_ready(cluster: &LiveCluster, service: &StackService) -> Duration 
     if service.duty == Duty::Once {
         return waiting;
     }
-    waiting
-        + cluster
-            .run
-            .system
-            .patience_with(*service.nodes().start())
-            .restart
+    let own_limits = cluster.run.system.patience_with(*service.nodes().start());
+    waiting + own_limits.restart
 }
 
 /// Returns the pause before the next probe, after a wait of this length. The pause adds at most 5 %
@@ -140,8 +147,8 @@ impl StackStart<'_> {
         )
         .await;
 
-        // `while_busy` tells the watch that work is under way, so that the start does not count as
-        // stalled.
+        // `while_busy` tells the `StartWatch` that work is under way, so that the start does not
+        // count as stalled.
         let took = match (service.duty, self.occasion) {
             (Duty::Once, Occasion::Again(_)) => Duration::ZERO,
             (Duty::Once, Occasion::First(watch)) => {
@@ -209,8 +216,8 @@ impl StackStart<'_> {
         let nodes = self.cluster.due_among(service.nodes());
         for &node in &nodes {
             commands::prepare_node(&*run.system, lifecycle.plan(node)).await?;
-            // The command `crashes` records the nodes' file calls. That recording began before the
-            // node was prepared, so let it adopt the prepared files.
+            // The command `crashes` records the nodes' file calls. That recording began on an empty
+            // folder, so tell it about the files that `prepare` has made.
             if let Some(recorder) = self.cluster.recorder() {
                 recorder
                     .adopt_folder(usize::from(node) - 1)
@@ -228,37 +235,38 @@ impl StackStart<'_> {
         Ok(())
     }
 
-    /// Waits until all nodes of a service are ready. Returns the time for which a probe saw the
-    /// service as not ready.
+    /// Waits until all nodes of a service are ready. Returns the service's start time: how long
+    /// after this call a probe last found it not ready.
     async fn await_nodes(&self, service: &StackService) -> Result<Duration, StartFailure> {
         self.publish(service, None);
         let began = Instant::now();
         let mut took = Duration::ZERO;
         let nodes = self.cluster.due_among(service.nodes());
         loop {
-            let asked = began.elapsed();
+            let waited = began.elapsed();
             let answers = join_all(nodes.iter().map(|node| self.cluster.ready(*node))).await;
             let answers = nodes.iter().copied().zip(answers);
             let unready =
                 Vec::from_iter(answers.filter_map(|(node, answer)| Some((node, answer.err()?))));
-            let Some((first, why)) = unready.first() else {
+            let Some((node, why)) = unready.first() else {
                 return Ok(took);
             };
 
-            // A node without a probe only sits out a fixed time, which does not count.
-            if self.cluster.lifecycle.lifetimes.has_probe(*first) {
-                took = asked;
+            // A node without a probe counts as ready once it has stayed up for a fixed time. That
+            // wait says nothing about the speed of the service.
+            if self.cluster.lifecycle.lifetimes.has_probe(*node) {
+                took = waited;
             }
             match self.occasion {
-                Occasion::First(watch) => watch.check(service, &unready, asked).await?,
-                Occasion::Again(on_wait) => on_wait(*first, why),
+                Occasion::First(watch) => watch.check(service, &unready, waited).await?,
+                Occasion::Again(on_wait) => on_wait(*node, why),
             }
-            sleep(poll_interval(asked)).await;
+            sleep(poll_interval(waited)).await;
         }
     }
 
-    /// Runs the `setup` commands of a service, and prints that the service is ready if it has a
-    /// name of its own.
+    /// Runs the `setup` commands of a service, and prints that the service is ready. The single
+    /// service of a built-in system, or of a manifest with `[node]`, has no name and gets no line.
     async fn set_up(&self, service: &StackService, began: Instant) -> Result<(), String> {
         let LiveCluster { lifecycle, run, .. } = self.cluster;
         let first = lifecycle
@@ -270,7 +278,8 @@ impl StackStart<'_> {
         };
         done.map_err(|why| format!("{name}: {why}"))?;
 
-        // A container that never got ready may have been let through. Do not announce it as ready.
+        // If no service waits for a container, the `StartWatch` lets the start go on without it, as
+        // Docker would. Do not announce such a container as ready.
         if Note::NeverReady.exists(&first.data) {
             return Ok(());
         }

@@ -1,4 +1,15 @@
-//! Waits until a cluster serves, and says why it does not.
+//! Waits until a cluster serves, and says why it does not. `await_service` does so for the first
+//! start, and the other functions after a fault.
+//!
+//! If the first start fails, the message and the exit code depend on who is to blame:
+//!
+//! - The user, for a mistake in the manifest or the driver. That is a usage error (`refuse!` or
+//!   `usage`).
+//! - The harness. That is any other error.
+//! - The system. That is a `FirstService`, and a run then still gets a verdict.
+//!
+//! `system` is the adapter. Its `described_in()` is the path of the manifest, or `None` for a
+//! built-in system. Its `patience()` has the time limits: the manifest's `[limits]`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -78,8 +89,11 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
         () = watch.keep_sampling() => unreachable!("it never ends"),
     };
 
+    // The outer result says if all nodes got ready, and the inner one if they then served.
     let why = match started {
         Ok(Ok(())) => {
+            // A node's first command may create or join the cluster. That is done, so from here on
+            // a node starts with its command for restarts.
             for plan in cluster
                 .run
                 .plans
@@ -98,18 +112,22 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
             Some(advice) => format!("{why}\n{advice}"),
             None => why,
         },
-        // A single service that is late gets a verdict. With several services, the next arm refuses
-        // the run, because those that depend on the late one were never started.
+        // `Late` means that a node was not ready within its limit. A plain cluster then gets a
+        // verdict. With several services or containers (`is_composed`), the next arm refuses the
+        // run, because the services that depend on that node were never started.
         Err(StartFailure::Late(why)) if !cluster.lifecycle.info.is_composed() => why,
         Err(StartFailure::Late(why) | StartFailure::Broken(why)) => {
             refuse!("{}: {why}", system.name())
         }
     };
+
+    // The system is not to blame if the user's driver keeps failing.
     if let Some(why) = system.gives_up() {
         refuse!("{}: {why}", system.name());
     }
-    // Late nodes are those that a script lists in `down`, and starts in a later step.
-    if !cluster.lifecycle.late_nodes.is_empty() {
+    // Nor is it to blame if the user's scenario keeps some nodes down until a later step.
+    let has_nodes_down = !cluster.lifecycle.late_nodes.is_empty();
+    if has_nodes_down {
         refuse!(
             "{} must serve before the first step, without the nodes in `down`; start more of them, or change `set`: {why}",
             system.name()
@@ -118,6 +136,7 @@ pub async fn await_service(running: &mut RunningCluster) -> anyhow::Result<First
     Ok(FirstService::Silent(why))
 }
 
+/// Waits until the ready cluster has answered a client, and then writes the keys' initial values.
 async fn await_first_operations(
     cluster: &LiveCluster,
     watch: &StartWatch<'_>,
@@ -208,14 +227,13 @@ fn advise_on_exit(cluster: &LiveCluster, event: &ExitEvent, manifest: &Path) -> 
     } else {
         "if it needs another service, name that in `depends-on`"
     };
-    format!(
-        "; {remedy}{}",
-        cluster.lifecycle.suggest_without(event.node)
-    )
+    let how_to_leave_it_out = cluster.lifecycle.suggest_without(event.node);
+    format!("; {remedy}{how_to_leave_it_out}")
 }
 
-/// Repeats `ask` until it succeeds, for at most `limits.restart`. `ask` receives that deadline, and
-/// returns the failing node with the reason. The error for the user names the `fault`.
+/// Repeats `ask` until it succeeds, for at most the time limit of a restart. `ask` receives that
+/// deadline, and returns the failing node with the reason. The error for the user names the
+/// `fault`.
 pub async fn await_recovery<T>(
     cluster: &LiveCluster,
     fault: &str,
@@ -288,14 +306,14 @@ pub async fn find_failing_nodes(cluster: &LiveCluster) -> Vec<Node> {
 /// failed.
 pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> String {
     let system = &cluster.run.system;
-    let is_described = system.described_in().is_some();
+    let has_manifest = system.described_in().is_some();
 
     let mut reasons = Vec::new();
     for node in cluster.due_among(cluster.nodes()) {
         if let Err(error) = cluster.ready(node).await {
             cluster.host.fetch_log(node).await;
             let mut reason = format!("{} is not ready: {error}", node_name(node));
-            if is_described {
+            if has_manifest {
                 reason = cluster.with_log_tail(node, &reason);
             }
             reasons.push(reason);
@@ -306,7 +324,7 @@ pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> S
     }
 
     // Every node is ready. For a system without a manifest, report on the leader.
-    if !is_described {
+    if !has_manifest {
         return match cluster.leader().await {
             None => "every node is ready, but none reports that it is the leader".to_owned(),
             Some(leader) => format!("every node is ready and {} leads", node_name(leader.node)),
@@ -317,7 +335,8 @@ pub async fn why_not_ready(cluster: &LiveCluster, last_error: Option<&str>) -> S
         return "every node is ready, and the keys are not set up yet".to_owned();
     };
     let why = format!("every node is ready, and an operation failed: {last_error}");
-    if system.is_elsewhere() {
+    let runs_on_other_hosts = system.is_elsewhere();
+    if runs_on_other_hosts {
         return why;
     }
     // A server that fails on every request usually logs why. No node stands out, so quote the

@@ -1,10 +1,13 @@
-//! Restarts nodes that exit by themselves, as systemd does, for systems whose `system.toml` has
-//! `restarts`. Galera, for example, deliberately exits a node that cannot follow the others.
+//! Restarts nodes that exit by themselves, as systemd does. There are three reasons to do so, which
+//! `find_delay` tries in this order. If none applies, the node stays down.
 //!
-//! A node that exits soon after a disk error is restarted too, as it would have been at the heal.
-//!
-//! A faulty disk may refuse a node `io_uring`, whose writes the harness cannot intercept. A node
-//! that may have failed for that reason is restarted with `io_uring` allowed.
+//! 1. The exit comes soon after the heal of a disk error. A node may exit on such an error, and the
+//!    heal restarts the nodes that have. A node that is slow to exit gets that restart here.
+//! 2. The manifest has `restarts`. Galera, for example, deliberately exits a node that cannot
+//!    follow the others. A node's exits within `SERIES_TIME` (10 s) form a *series*, and its
+//!    `RestartPolicy` allows only a few restarts in a series, unless the policy `is_endless`.
+//! 3. The node was refused `io_uring`. The harness cannot intercept such writes, so a disk that is
+//!    prepared for faults refuses them. The node gets one more try, with `io_uring` allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -22,9 +25,9 @@ use tribunal_plan::system::SystemPlan;
 use super::restart_policy::{RestartPolicy, SERIES_TIME};
 use crate::live::LiveCluster;
 
-/// The time after a heal in which an exit may still be the fault's effect. A node that has given up
-/// can be slow to exit: PostgreSQL waits 5 s for its children. Meanwhile its log still says that it
-/// is ready, so without a client it looks healthy. `limits.recovery` raises this time.
+/// The time after a heal in which an exit may still be the fault's effect. A node that is shutting
+/// down can be slow to exit: PostgreSQL waits 5 s for its children. Meanwhile its log still says
+/// that it is ready, so without a client it looks healthy. `limits.recovery` raises this time.
 const LATE_EXIT: Duration = Duration::from_secs(15);
 
 /// The restart policies of a cluster's nodes, and the history of their exits.
@@ -63,18 +66,20 @@ struct RestartState {
     events: Vec<ExitEvent>,
     /// The exits during the first start, which move here when that start is over.
     early_events: Vec<ExitEvent>,
+    /// The nodes that the harness does not restart any more.
     given_up: BTreeSet<Node>,
     /// The time of each node's last exit under a fault that may have taken its peers away.
-    lonely_ends: BTreeMap<Node, Instant>,
-    /// The nodes that outlived a fault that may make them exit, each with the time of the heal.
-    /// This lists only nodes without clients, because a request would reveal whether any other node
-    /// has given up.
-    survivors: BTreeMap<Node, Instant>,
+    exits_without_peers: BTreeMap<Node, Instant>,
+    /// The nodes that still ran at the heal of a fault that may make them exit, each with the time
+    /// of the heal. Nodes with clients are not listed: the heal sends them a request, and so learns
+    /// at once if they are shutting down.
+    may_exit_late: BTreeMap<Node, Instant>,
+    /// True once the first start is over.
     has_served: bool,
     /// The nodes that were refused `io_uring` in the first start, and served without it.
     served_without_async_io: BTreeSet<Node>,
     /// The nodes that were later allowed `io_uring`, each with the length of its log at that time.
-    /// The judge excuses panics in that part of the log.
+    /// The refusal may have caused a panic, so the verdict ignores panics in that part of the log.
     async_io_grants: BTreeMap<Node, u64>,
 }
 
@@ -94,7 +99,7 @@ pub fn supervise(
             // `biased` handles all queued exits before it replies to `catch_up`.
             tokio::select! {
                 biased;
-                Some(event) = exits.recv() => take_end(event, &cluster, &final_ends),
+                Some(event) = exits.recv() => handle_exit(event, &cluster, &final_ends),
                 () = idle_request.notified() => idle_reply.notify_waiters(),
                 () = final_ends.closed() => return,
             }
@@ -104,7 +109,7 @@ pub fn supervise(
 }
 
 /// Schedules a restart after an exit, or sends the exit to `final_ends` if the node stays down.
-fn take_end(
+fn handle_exit(
     event: ExitEvent,
     cluster: &Weak<LiveCluster>,
     final_ends: &UnboundedSender<ExitEvent>,
@@ -141,7 +146,7 @@ fn find_delay(cluster: &LiveCluster, event: &ExitEvent) -> Option<Duration> {
         restarts
             .state
             .lock()
-            .lonely_ends
+            .exits_without_peers
             .insert(event.node, event.at);
     }
     let delay = restarts.delay_for(event);
@@ -175,10 +180,10 @@ pub(super) fn grant_async_io(cluster: &LiveCluster, node: Node) -> bool {
 /// Starts a dead node. The start continues if the caller is cancelled, so that no process goes
 /// untracked.
 pub(super) async fn start_dead(cluster: &LiveCluster, node: Node) -> anyhow::Result<()> {
-    let turn = Arc::clone(&cluster.restarts().permit).lock_owned().await;
+    let guard = Arc::clone(&cluster.restarts().permit).lock_owned().await;
     let host = Arc::clone(&cluster.host);
     let starting = tokio::spawn(async move {
-        let _turn = turn;
+        let _guard = guard;
         host.restart(node).await.map(drop)
     });
     Ok(starting.await??)
@@ -252,8 +257,7 @@ impl Restarts {
     }
 
     /// Marks the end of the first start. Nodes may have exited only because they waited for others,
-    /// so those exits do not count towards a *series*: the exits within `SERIES_TIME`, of which a
-    /// policy allows only so many.
+    /// so those exits do not count towards a series.
     pub(super) fn end_first_start(&self, without_async_io: BTreeSet<Node>) {
         let mut state = self.state.lock();
         state.has_served = true;
@@ -264,7 +268,7 @@ impl Restarts {
     /// Notes that the next exit of a node may still be the effect of a fault that has just been
     /// healed.
     pub(crate) fn allow_late_exit(&self, node: Node) {
-        self.state.lock().survivors.insert(node, Instant::now());
+        self.state.lock().may_exit_late.insert(node, Instant::now());
     }
 
     /// Returns whether a node that exits by itself may be restarted.
@@ -288,7 +292,7 @@ impl Restarts {
     /// down.
     fn delay_for(&self, event: &ExitEvent) -> Option<Duration> {
         let mut state = self.state.lock();
-        let healed = state.survivors.remove(&event.node);
+        let healed = state.may_exit_late.remove(&event.node);
         // An exit soon after a heal is put down to the fault, so restart at once, whatever the
         // policy.
         if healed.is_some_and(|at| at.elapsed() < self.late_exit) {
@@ -299,20 +303,20 @@ impl Restarts {
             .policies
             .get(&event.node)
             .filter(|it| it.covers(event.exit))?;
-        // At the first start, a node may keep failing until its peers are up. `start_watch` limits
-        // that wait.
+        // At the first start, a node may keep failing until its peers are up. The time limit of
+        // the start bounds that wait.
         policy.is_endless |= !state.has_served && self.policies.len() > 1;
         // A node may also keep failing while a fault takes its peers away. Those exits must not
         // count against a later series.
         policy.is_endless |= state
-            .lonely_ends
+            .exits_without_peers
             .get(&event.node)
             .is_some_and(|at| event.at < *at + SERIES_TIME);
 
-        let lately = state.events.iter().filter(|it| {
+        let series = state.events.iter().filter(|it| {
             it.node == event.node && event.at.saturating_duration_since(it.at) < SERIES_TIME
         });
-        policy.delay_after(lately.count())
+        policy.delay_after(series.count())
     }
 
     /// Returns the exits with an error after which a node was restarted.
@@ -399,7 +403,11 @@ mod tests {
             let are_final = ends.map(|end| restarts.delay_for(&end).is_none());
             assert_eq!(are_final, [stays_down, false, false, true]);
 
-            restarts.state.lock().lonely_ends.insert(2, end(2, 4).at);
+            restarts
+                .state
+                .lock()
+                .exits_without_peers
+                .insert(2, end(2, 4).at);
             assert!(restarts.delay_for(&end(2, 5)).is_some());
         }
     }

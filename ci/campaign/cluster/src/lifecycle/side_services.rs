@@ -1,9 +1,17 @@
-//! Handles side services: the containers that no other service waits for. Docker carries on
-//! whatever they do. So many Compose files have one that never gets ready, or a job that is still
-//! running when all other services serve.
+//! Lets a run start from a Compose file in which not every container is a server that gets ready.
 //!
-//! A *job* is a container that does one task and exits, such as a migration. A *worker* runs until
-//! it is stopped. Neither listens on a port, so they are hard to tell apart.
+//! A *side service* is a container that no other service waits for. Docker starts the other
+//! containers even if a side service fails, so many Compose files have one that never gets ready.
+//! The start goes on without such a container. This file recognises it, and describes it for the
+//! report.
+//!
+//! A *job* is a container that does one task and exits, such as a migration. It may still be
+//! running when all other services serve. A fault must not interrupt it, because it is part of the
+//! system's setup, so `await_jobs` runs before the first fault. A *worker* runs until it is
+//! stopped. Neither listens on a port, so they are hard to tell apart.
+//!
+//! Each container runs under a *launcher*, a process of the harness. The launcher records what it
+//! sees as `Note`s: small files next to the node's data.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -54,6 +62,7 @@ impl Lifecycle {
         Some(container)
     }
 
+    /// Returns whether `service` needs more of the service `needed` than that it has started.
     fn waits_for(&self, service: &StackService, needed: &String) -> bool {
         let container = self.info.container_of(service.own_name());
         let condition = container.and_then(|it| it.depends_on.get(needed));
@@ -76,13 +85,17 @@ impl Lifecycle {
 /// if it is ready without a health check or an open port.
 pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
     match &container.readiness {
-        Readiness::Health { times, .. } => Some(
-            times
-                .start_period
-                .max(times.pause_at(Duration::ZERO))
-                .min(FIRST_CHANCE_MAX),
-        ),
+        Readiness::Health { times, .. } => {
+            let until_first_check = times.pause_at(Duration::ZERO);
+            Some(
+                times
+                    .start_period
+                    .max(until_first_check)
+                    .min(FIRST_CHANCE_MAX),
+            )
+        }
         Readiness::Listens => Some(Duration::ZERO),
+        // For both of these, staying up for a while is enough.
         Readiness::MayListen(_) | Readiness::StaysUp => None,
     }
 }
@@ -91,8 +104,8 @@ pub(super) fn first_chance(container: &ContainerService) -> Option<Duration> {
 pub async fn await_jobs(cluster: &LiveCluster) {
     let mut nodes = cluster.nodes();
     nodes.retain(|node| may_be_running_job(cluster, *node));
-    // A stack whose images have Antithesis's test templates (folders of test commands) reports by
-    // itself when it is set up.
+    // Images that were built for Antithesis, a testing service, have *templates*: folders of test
+    // commands. Such a system reports by itself when it is set up, so there is no need to guess.
     if nodes.is_empty() || cluster.lifecycle.info.has_templates() {
         return;
     }
@@ -152,8 +165,7 @@ fn may_be_running_job(cluster: &LiveCluster, node: Node) -> bool {
     }
 
     let data = &cluster.lifecycle.plan(node).data;
-    // A container that has ever listened on a port is no job. Its launcher records such facts as
-    // notes: small files next to the node's data.
+    // A container that has ever listened on a port is no job.
     if Note::Finished.exists(data) || Note::Listened.exists(data) {
         return false;
     }
@@ -178,6 +190,7 @@ fn is_meant_to_last(container: &ContainerService) -> bool {
         || container.readiness == Readiness::Listens
 }
 
+/// Returns the process id of a container's launcher, or `None` if the container is not running.
 fn launcher_of(cluster: &LiveCluster, node: Node) -> Option<u32> {
     match cluster.host.state(node) {
         ProcessState::Running { pid } => Some(pid),

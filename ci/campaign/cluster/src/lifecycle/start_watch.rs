@@ -1,8 +1,18 @@
 //! Watches nodes while they start, to find out why a start does not finish and whether more time
-//! would help.
+//! would help. A user with a mistake in the manifest then gets the cause within seconds, and need
+//! not wait for the time limit.
 //!
-//! An *obstacle* is a known cause of a failed start: a crash loop, fixed ports on localhost, or a
-//! wrong address. A *side service* is a container that no other service waits for.
+//! Once a second, the watch samples each node's processor time, log and open ports. A node makes
+//! *progress* while it computes or logs something new. The code that probes the nodes calls `check`
+//! after each failed probe, to learn whether to go on.
+//!
+//! `check` gives up early only if the start is at a *standstill*, with no progress that could help,
+//! and a node has an *obstacle*. That is one of three known causes of a failed start:
+//!
+//! - The node is in a crash loop.
+//! - The nodes seem to expect each other at fixed ports of 127.0.0.1. Each has its own network, so
+//!   they cannot meet there unless the manifest has `localhost-ports`.
+//! - The node listens on another address than the one that it was given.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -31,10 +41,12 @@ pub const WAIT_NOTICE: Duration = Duration::from_secs(4);
 /// Scripts often sleep for five seconds while they wait for a server.
 const STANDSTILL_MAX: Duration = Duration::from_secs(10);
 
-/// The time that an idle side service gets to become ready, if no test will wait for it either.
-const UNAWAITED_STANDSTILL_MAX: Duration = Duration::from_secs(25);
+/// The time that an idle container gets to become ready, before the start goes on without it, in a
+/// run without clients. With clients, `STANDSTILL_MAX` is enough, because they will wait for the
+/// services that they need. Without them, this is the only wait that the container gets.
+const IDLE_MAX_WITHOUT_CLIENTS: Duration = Duration::from_secs(25);
 
-/// The factor by which the wait grows for a side service that keeps working.
+/// The factor by which the wait grows if such a container makes progress.
 const BUSY_FACTOR: u32 = 3;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
@@ -67,15 +79,16 @@ pub struct StartWatch<'a> {
     cluster: &'a LiveCluster,
     nodes: Mutex<BTreeMap<Node, NodeActivity>>,
     /// The number of one-off tasks that are running: `prepare` and `setup` commands, and services
-    /// that run once. `last_busy` is when the last one ended.
+    /// that run once.
     busy: AtomicUsize,
-    last_busy: Mutex<Instant>,
+    /// The last time at which there was a reason to keep waiting: a one-off task ended, a node was
+    /// allowed `io_uring`, or a service was still starting without an obstacle.
+    last_reason_to_wait: Mutex<Instant>,
     /// The services for which "still waiting" has been printed.
     announced: Mutex<BTreeSet<String>>,
 }
 
-/// The signs of progress of one node. A node makes progress while it computes, or logs something
-/// new.
+/// The signs of progress of one node.
 #[derive(Default)]
 struct NodeActivity {
     cpu_time: Duration,
@@ -110,7 +123,7 @@ impl<'a> StartWatch<'a> {
             cluster,
             nodes: Mutex::default(),
             busy: AtomicUsize::new(0),
-            last_busy: Mutex::new(Instant::now()),
+            last_reason_to_wait: Mutex::new(Instant::now()),
             announced: Mutex::default(),
         }
     }
@@ -166,12 +179,20 @@ impl<'a> StartWatch<'a> {
         self.busy.fetch_add(1, Ordering::Relaxed);
         let result = work.await;
         self.busy.fetch_sub(1, Ordering::Relaxed);
-        *self.last_busy.lock() = Instant::now();
+        *self.last_reason_to_wait.lock() = Instant::now();
         result
     }
 
     /// Fails if the wait for a service must end. `unready` lists the nodes whose probes still fail
-    /// after the time `waited`, each with the reason.
+    /// after the time `waited`, each with the reason. After the first few seconds, each call takes
+    /// these steps:
+    ///
+    /// 1. Let the start go on without the containers that nothing needs, once they have had time.
+    /// 2. Choose the node to blame.
+    /// 3. If it may be crashing for lack of `io_uring`, allow that and keep waiting.
+    /// 4. If it has an obstacle, fail as `Broken` at a standstill or at the time limit.
+    /// 5. Otherwise, fail as `Late` at the time limit.
+    /// 6. Tell the user what the start is waiting for.
     pub async fn check(
         &self,
         service: &StackService,
@@ -179,7 +200,8 @@ impl<'a> StartWatch<'a> {
         waited: Duration,
     ) -> Result<(), StartFailure> {
         let cluster = self.cluster;
-        let limit = cluster.run.system.patience_with(unready[0].0).start;
+        let (first_unready, _) = unready[0];
+        let limit = cluster.run.system.patience_with(first_unready).start;
         if waited < WAIT_NOTICE.min(limit) {
             return Ok(());
         }
@@ -197,12 +219,12 @@ impl<'a> StartWatch<'a> {
         let &(node, ref why) = unready.iter().find(has_obstacle).unwrap_or(&unready[0]);
         let (name, obstacle) = (node_name(node), self.find_obstacle(node));
 
-        // A faulty disk may have refused the node `io_uring`, which some programs cannot do
-        // without. So allow it to a node in a crash loop, while half of the time is left for
-        // another start.
+        // The harness cannot intercept writes through `io_uring`, so a disk that is prepared for
+        // faults refuses it. Some programs cannot do without it, so allow it to a node in a crash
+        // loop. Do so halfway to the limit at the latest, to leave time for another start.
         let is_stuck = waited >= limit / 2 || self.is_at_standstill(node);
         if is_stuck && self.find_crash_loop(node).is_some() && grant_async_io(cluster, node) {
-            *self.last_busy.lock() = Instant::now();
+            *self.last_reason_to_wait.lock() = Instant::now();
             return Ok(());
         }
 
@@ -213,9 +235,9 @@ impl<'a> StartWatch<'a> {
         }
 
         if obstacle.is_none() {
-            // This node still has time, and a failing node may only be waiting for it. So this is
-            // no standstill.
-            *self.last_busy.lock() = Instant::now();
+            // All services share this watch. A node of another service may be in a crash loop only
+            // because this one is not up yet, so that node's `check` must not see a standstill.
+            *self.last_reason_to_wait.lock() = Instant::now();
         }
 
         let why = format!("{why}{}", self.describe_surroundings(node));
@@ -240,7 +262,8 @@ impl<'a> StartWatch<'a> {
         Ok(())
     }
 
-    /// Lets a container count as ready if no service waits for it, and it has had enough time.
+    /// Lets a *side service* count as ready once it has had enough time. That is a container that
+    /// no other service waits for, so Docker would not be held up by it either.
     fn excuse_side_service(&self, node: Node, why: &str, waited: Duration) {
         let lifecycle = &self.cluster.lifecycle;
         let data = &lifecycle.plan(node).data;
@@ -253,8 +276,8 @@ impl<'a> StartWatch<'a> {
             return;
         }
 
-        // With no clients and no listener, nothing else would show that this stack does not serve
-        // at all.
+        // If no container listens, the whole system may be broken. Clients would notice that later.
+        // A run without clients would not, so its start has to fail.
         let is_any_listening = self
             .nodes
             .lock()
@@ -267,7 +290,7 @@ impl<'a> StartWatch<'a> {
         let patience = if lifecycle.has_clients {
             STANDSTILL_MAX
         } else {
-            UNAWAITED_STANDSTILL_MAX
+            IDLE_MAX_WITHOUT_CLIENTS
         };
         let is_busy = self
             .nodes
@@ -293,7 +316,8 @@ impl<'a> StartWatch<'a> {
     /// these nodes.
     pub fn advise(&self, key: &str, nodes: &[Node]) -> String {
         // Only a system with a manifest has limits that the user can raise.
-        if self.cluster.run.system.described_in().is_none() {
+        let manifest = self.cluster.run.system.described_in();
+        if manifest.is_none() {
             return String::new();
         }
 
@@ -322,10 +346,10 @@ impl<'a> StartWatch<'a> {
         let mut active = nodes
             .iter()
             .filter(|(_, it)| it.has_progressed_within(STANDSTILL_MAX));
-        // A standstill: no job or command has run lately, and the only active nodes are in crash
-        // loops.
+        // A standstill: no one-off task is running, there has been no other reason to wait for a
+        // while, and the only nodes with progress are in crash loops.
         self.busy.load(Ordering::Relaxed) == 0
-            && self.last_busy.lock().elapsed() >= STANDSTILL_MAX
+            && self.last_reason_to_wait.lock().elapsed() >= STANDSTILL_MAX
             && active.all(|(node, _)| self.find_crash_loop(*node).is_some())
     }
 
@@ -339,8 +363,8 @@ impl<'a> StartWatch<'a> {
     fn find_crash_loop(&self, node: Node) -> Option<String> {
         let failures = self.cluster.restarts().failures_of(node);
         let [before, last] = failures.last_chunk::<LOOP_FAILURES_MIN>()?;
-        // A process that outlives the earlier ones has got further. The factor allows for the
-        // restart delay, which doubles.
+        // The loop may be over if the current process has outlived the one before. The factor
+        // allows for the restart delay, which doubles.
         if last.at.elapsed() > 2 * (last.at - before.at) + SAMPLE_INTERVAL {
             return None;
         }
@@ -357,10 +381,12 @@ impl<'a> StartWatch<'a> {
         )
     }
 
-    /// Reports nodes that have different ports on localhost, although the manifest does not say so.
+    /// Suggests `localhost-ports` if each node listens on other ports than the rest. Such nodes
+    /// were probably written to share one host, and look for each other at 127.0.0.1.
     pub fn find_fixed_ports(&self, node: Node) -> Option<String> {
         let info = &self.cluster.lifecycle.info;
-        if info.stack().is_some() || info.has_localhost_ports() {
+        let has_named_services = info.stack().is_some();
+        if has_named_services || info.has_localhost_ports() {
             return None;
         }
 

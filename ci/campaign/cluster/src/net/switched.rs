@@ -1,5 +1,6 @@
 //! Gives each node its own network namespace, linked to the others by a virtual network
-//! (`--net switch`).
+//! (`--net switch`). The harness forwards every packet through its `Switch`, so nodes dial each
+//! other's real addresses, and no proxy is needed.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -14,15 +15,15 @@ use tribunal_nemesis::switch::Switch;
 use super::{NodeLayout, RunNetwork};
 use crate::containers::RunContainers;
 
-/// The ports for peers and for clients if nodes have their own addresses.
+/// The ports for peers and for clients of a node that has no fixed ports.
 const PORTS: (u16, u16) = (7000, 8000);
 
 pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<RunNetwork> {
     // Give each run its own network, so that no packet from a client of one run reaches a node of
     // the next.
     static NEXT: AtomicU16 = AtomicU16::new(0);
-    // The command `crashes` starts several clusters on the same disks, so they need the same
-    // addresses.
+    // The command `crashes` is an exception. It starts several clusters on copies of the same
+    // disks, where nodes may have stored each other's addresses. So the addresses must not change.
     let network = if layout.shares_disks {
         // Those clusters can all use network 0, because each has its clients in a different
         // namespace.
@@ -48,8 +49,9 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
         }
     }
 
-    let own = |node| {
-        // The first port of a manifest stands for the node's address, for both peers and clients.
+    let listens_at = |node| {
+        // A manifest lists its ports without saying which is for peers and which for clients. Its
+        // commands take the first port by default, so use that for both.
         let (peers_port, clients_port) = match system.ports_of(node) {
             [] => PORTS,
             [first, ..] => (*first, *first),
@@ -63,7 +65,11 @@ pub fn set_up(system: &dyn System, layout: &NodeLayout<'_>) -> anyhow::Result<Ru
         (at(peers_port), at(clients_port))
     };
 
-    let plans = layout.with_addresses(own, |_, to| own(to).0);
+    let dials_at = |_from, to| {
+        let (for_peers, _) = listens_at(to);
+        for_peers
+    };
+    let plans = layout.with_addresses(listens_at, dials_at);
 
     // With `has_host_view`, the user's tests see the containers' bind mounts.
     let containers = RunContainers::prepare(

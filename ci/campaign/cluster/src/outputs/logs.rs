@@ -1,5 +1,14 @@
 //! Compares the lines of the nodes' logs with `log-never`, `log-sometimes` and `log-means`. Each of
-//! these keys of a manifest lists patterns.
+//! these keys of a manifest lists patterns. A node has two kinds of log: its output, which the
+//! harness captures, and the files that the manifest lists under `logs`.
+//!
+//! A kill can leave a *torn* line, which may say "term 1" for "term 12". No claim about a term,
+//! vote or decision is taken from such a line. It is recognised in one of these ways:
+//!
+//! - In the output, the harness writes `START_MARKER` at each start. A torn line ends with it.
+//! - A file gets no marker. So `note_crash` remembers the files that end in the middle of a line,
+//!   and their next line counts as torn.
+//! - At the end of the run, a last line without a line break counts as torn.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -27,6 +36,14 @@ const LINE_STARTS: [&str; 6] = ["\x1b[G", "\x1b[0G", "\x1b[1G", "\x1b[E", "\x1b[
 /// The single character for `ESC [`.
 const CSI: char = '\u{9b}';
 
+/// The lines that one pass over the logs reads.
+#[derive(Clone, Copy, PartialEq)]
+enum Lines {
+    Complete,
+    /// Also a last line without a line break. A pass for the complete lines comes first.
+    Unfinished,
+}
+
 /// Follows the logs of a group of nodes. A line that matches `log-never` or `log-sometimes` becomes
 /// a *finding* for the report. A line that matches `log-means` becomes a *claim*: a term, vote or
 /// decision that is checked against the protocol's invariants.
@@ -41,6 +58,7 @@ pub struct NodeLogs {
     /// The lines that a crash cut off. They are kept because a compressed copy of the log has them
     /// too.
     torn_lines: BTreeSet<String>,
+    /// The files that several nodes write.
     shared: SharedLogs,
     /// The number of entries in the manifest's `logs`.
     entries: usize,
@@ -77,6 +95,7 @@ impl NodeLogs {
         })
     }
 
+    /// Follows the logs only for claims, without `log-never` and `log-sometimes`.
     pub fn for_claims(
         system: &dyn System,
         plans: &[NodePlan],
@@ -111,29 +130,36 @@ impl NodeLogs {
         }
     }
 
+    /// Reads the lines that are new since the last call. `is_serving` is true once the cluster has
+    /// started. `is_last` is true at the end of the run, which also reads what the polls leave out.
     pub fn read(&mut self, findings: &Mutex<Findings>, is_serving: bool, is_last: bool) {
-        // Read the complete lines first, so that the last pass sees only lines without a line
-        // break.
-        if is_last {
-            self.read(findings, is_serving, false);
-            self.read_compressed_files(findings);
+        self.read_new_lines(findings, is_serving, Lines::Complete);
+        if !is_last {
+            return;
         }
 
+        self.read_compressed_files(findings);
+        self.read_new_lines(findings, is_serving, Lines::Unfinished);
+        if let Some(missing) = self.missing_log() {
+            findings.lock().missing_log = Some(missing.to_owned());
+        }
+    }
+
+    fn read_new_lines(&mut self, findings: &Mutex<Findings>, is_serving: bool, lines: Lines) {
+        let may_be_unfinished = lines == Lines::Unfinished;
         let mut logs = std::mem::take(&mut self.logs);
         for (node, follower) in &mut logs {
             // A gap is a place where lines may have been missed, as when a log was truncated.
-            let gaps = follower.read(is_last, &mut |line, file, at| {
+            let gaps = follower.read(may_be_unfinished, &mut |line, file, at| {
                 self.match_patterns(*node, line, file, at, findings);
 
-                // Take no claims from a line that a kill has cut off. It may say "term 1" for "term
-                // 12".
+                // Take no claims from a torn line.
                 let is_torn = self.torn_files.remove(file);
-                // The harness writes this marker into the log at each start of the node.
                 if line.ends_with(START_MARKER) {
                     self.protocol.on_start(*node);
                 } else if is_torn {
                     self.torn_lines.insert(line.to_owned());
-                } else if !is_last {
+                } else if !may_be_unfinished {
                     self.take_claims(*node, line, file, at, findings);
                 }
             });
@@ -147,10 +173,6 @@ impl NodeLogs {
         }
         self.logs = logs;
         self.was_serving = is_serving;
-
-        if is_last && let Some(missing) = self.missing_log() {
-            findings.lock().missing_log = Some(missing.to_owned());
-        }
     }
 
     /// Takes the claims from compressed logs, since a file may have been rotated and compressed
@@ -160,7 +182,9 @@ impl NodeLogs {
         for (node, follower) in &logs {
             // `false` skips a last line without a line break, which may be cut off.
             follower.read_compressed_files(false, &mut |line, file, at| {
-                // Tell the checks that this line may be from before the node got an empty disk.
+                // These lines come out of order. A vote may be one that its node has since lost
+                // with its disk, and a second vote would then be no violation. The flag says so to
+                // the checks, and stays set.
                 findings.lock().claims.are_lines_old = true;
                 if !self.torn_lines.contains(line) {
                     self.take_claims(*node, line, file, at, findings);
@@ -209,10 +233,9 @@ impl NodeLogs {
         }
     }
 
-    /// Marks the files that a crash left in the middle of a line. Unlike a node's output, its files
-    /// get no marker at its next start.
+    /// Marks the files that a crash left in the middle of a line.
     pub fn note_crash(&mut self, findings: &Mutex<Findings>) {
-        self.read(findings, self.was_serving, false);
+        self.read_new_lines(findings, self.was_serving, Lines::Complete);
         let torn = self
             .logs
             .iter()
@@ -220,12 +243,14 @@ impl NodeLogs {
         self.torn_files.extend(torn.map(Path::to_owned));
     }
 
-    /// Returns an entry of `logs` that no node has written. It is enough if one node writes each
-    /// entry.
+    /// Returns an entry of the manifest's `logs` that is missing at every node, as its path at the
+    /// first node.
     fn missing_log(&self) -> Option<&Path> {
         (0..self.entries).find_map(|index| {
-            let of_nodes = self.logs.iter().map(|(_, log)| log.missing_entry(index));
-            of_nodes.collect::<Option<Vec<_>>>()?.first().copied()
+            let missing_by_node = self.logs.iter().map(|(_, log)| log.missing_entry(index));
+            // One node that has the file makes this `None`.
+            let missing_everywhere: Option<Vec<&Path>> = missing_by_node.collect();
+            missing_everywhere?.first().copied()
         })
     }
 }

@@ -2,6 +2,12 @@
 //! another node takes the leader's role.
 //!
 //! A single write proves neither. It may have gone to another shard, or may not need this service.
+//! So the wait has up to three parts, which `Pending` lists.
+//!
+//! A system's contract may *promise* that the other nodes serve during a fault. A failover that
+//! does not come is then evidence against the system. Otherwise the round only does not count as a
+//! test. A `LastFault` is just a kind of fault with its nodes. It is named after `minority-down`,
+//! the last scenario of a run, which tests the same promise.
 
 use std::time::Duration;
 
@@ -52,15 +58,23 @@ pub enum Takeover {
 
 /// The part of a failover that is still missing.
 enum Pending {
+    /// No write has succeeded yet.
     AnyWrite,
+    /// Some keys of a sample that covers all shards have not been written yet.
     Shards(ShardWrites),
+    /// All writes succeed, but no other node claims to lead yet.
     Successor,
 }
 
 impl LiveStage<'_> {
-    /// Waits until the other nodes have taken over from those that are `away`. Records a promised
-    /// failover that does not come. `only_fault` is the fault that keeps them away, if there is
-    /// just one.
+    /// Waits until the other nodes have taken over from those that are `away`. `only_fault` is the
+    /// fault that keeps them away, if there is just one. If the limit passes first:
+    ///
+    /// 1. If the run had too little time left for the whole wait, the miss is `NoTime`.
+    /// 2. If writes fail although the system promised a failover, that is recorded against it, and
+    ///    the step is missed.
+    /// 3. Otherwise, a node that has taken the leader's role by then is still enough.
+    /// 4. Without such a node, the step is missed.
     pub(super) async fn await_takeover(
         &mut self,
         wait: &Wait,
@@ -75,51 +89,55 @@ impl LiveStage<'_> {
             Failover::Required(service)
         };
 
-        let usual = self.failovers.limit(failover, plan, &self.layout);
-        let wanted = wait.within.unwrap_or(usual);
-        let mut limit = wanted;
-        // Only generated faults share a time budget. The waits of a file get their full time.
-        if plan.faults.is_drawn() {
+        // The step's `--within` replaces the default limit.
+        let default_limit = self.failovers.limit(failover, plan, &self.layout);
+        let full_limit = wait.within.unwrap_or(default_limit);
+        let mut limit = full_limit;
+        // Generated scenarios share the time of the load, so a wait may get less. The scenarios of
+        // a campaign file get their full time.
+        let is_generated = plan.faults.is_drawn();
+        if is_generated {
             limit = limit.min(self.budget.time_for_waits());
         }
-        // Two faults may have hit both copies of a shard. `handles` has the faults of this round.
-        let may_lack_copy = self.has_shards(away) && self.handles.len() > 1;
-        let mut promise = None;
-        // Hold the system to its promise only if the wait is required and gets its full time.
-        if !wait.is_optional && limit >= usual && !may_lack_copy {
-            promise = only_fault.and_then(|it| plan.promised_survival(it));
+
+        // Hold the system to its promise only if the wait is required and gets the default time.
+        // Two faults in one round may have hit both copies of a shard, which no system survives.
+        let may_lack_copy = self.has_shards(away) && self.round_faults.len() > 1;
+        let mut promised = None;
+        if !wait.is_optional && limit >= default_limit && !may_lack_copy {
+            promised = only_fault.and_then(|it| plan.promised_survival(it));
         }
 
         let mut pending = Pending::AnyWrite;
-        let promise = tokio::select! {
+        let overdue_promise = tokio::select! {
             takeover = self.watch_takeover(away, &mut pending) => {
                 self.failovers.add_success(began.elapsed());
                 return Ok(takeover);
             }
-            promise = self.await_deadline(limit, promise) => promise,
+            overdue = self.await_deadline(limit, promised) => overdue,
         };
         // The time budget cut the wait short, so the miss says nothing about the system.
-        if limit < wanted {
+        if limit < full_limit {
             return Err(Miss::NoTime);
         }
 
         self.failovers.add_miss(failover);
-        if let Some(last) = promise
+        if let Some(fault) = overdue_promise
             && self.is_outage(&pending, away)
         {
             let now = self.load.run().now();
             let time = now.saturating_sub(began.elapsed())..now;
-            self.missed_failovers
-                .push(MissedFailover { fault: last, time });
+            self.missed_failovers.push(MissedFailover { fault, time });
         } else if self.expects_successor(away) && self.has_successor(away).await {
             return Ok(Takeover::Seen);
         }
 
         let why = pending.describe(away);
-        // Without a leader probe, a generated scenario tries the nodes in turn. A node that no
-        // other replaces must have been the leader.
+        // Without a leader probe, a generated scenario hits the nodes in turn. Losing a follower
+        // does no harm, so a node that is missed this badly must have been the leader. `AtLeader`
+        // makes the report disregard the rounds that succeeded at other nodes.
         Err(match self.layout.services[service].leader {
-            None if plan.faults.is_drawn() => Miss::AtLeader(why),
+            None if is_generated => Miss::AtLeader(why),
             _ => Miss::Goal(why),
         })
     }
@@ -129,8 +147,8 @@ impl LiveStage<'_> {
     async fn watch_takeover(&self, away: &[Node], pending: &mut Pending) -> Takeover {
         let began = Instant::now();
         // First wait for a write of the load, and then let `ShardWrites` write a sample of keys
-        // through every node. With few clients, none may write to the new leader, so in that case
-        // begin the sample after `STALL_MIN`.
+        // through every node. With few clients, the new leader may have no client that writes. In
+        // that case, begin the sample after `STALL_MIN`.
         let limit = if self.load.plan.has_writers_everywhere() || !self.layout.has_workload {
             Duration::MAX
         } else {
@@ -159,16 +177,18 @@ impl LiveStage<'_> {
             return Takeover::Seen;
         }
 
-        // If every node leads a shard, roles show nothing. Then a pause as long as an election is
-        // enough.
+        // If a leader is away and no successor can be recognised, all other nodes already lead some
+        // shard. Then a gap in the writes as long as an election is evidence enough.
         if self.leaders.lock().is_any_leader(away) && self.is_stall(longest_gap, ELECTION_MIN) {
             return Takeover::Seen;
         }
         Takeover::Unnoticed
     }
 
-    /// Waits out the limit. The time of a promise begins when the nodes of the other faults are
-    /// back. Returns the promise if it has had that time.
+    /// Waits out the limit, and returns `promise` if the system has had its full time to keep it.
+    ///
+    /// Earlier faults of the round may still be healing, and the promise does not cover the loss of
+    /// their nodes too. So first wait for them, also for at most `limit`.
     async fn await_deadline(
         &self,
         limit: Duration,
@@ -189,7 +209,10 @@ impl LiveStage<'_> {
     }
 
     fn has_fault_besides(&self, last: &LastFault) -> bool {
-        let mut open = self.handles.iter().filter(|(_, handle)| !handle.is_over());
+        let mut open = self
+            .round_faults
+            .iter()
+            .filter(|(_, handle)| !handle.is_over());
         open.any(|(id, _)| self.journal.schedule.faults[*id as usize].targets != last.targets)
     }
 
@@ -201,6 +224,8 @@ impl LiveStage<'_> {
         self.layout.has_workload && gap.saturating_sub(least).as_secs_f64() > usual
     }
 
+    /// Returns whether clients suffer from the part that is missing. They do not if only a
+    /// successor is, because all keys have been written by then.
     fn is_outage(&self, pending: &Pending, away: &[Node]) -> bool {
         match pending {
             Pending::AnyWrite => have_writes_stopped(self.load.run(), away),

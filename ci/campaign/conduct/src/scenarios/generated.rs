@@ -3,16 +3,21 @@
 //! the `LiveStage`, which plays them on the cluster.
 //!
 //! An *attempt* is a scenario at one service, or at one *edge*: the connections from one service to
-//! another. A *turn* is one round of an attempt. An attempt's rank decides its order and its claim
-//! to time. `Essential` is for crash and failover, `First` for the first turn of each other
-//! scenario, and `Basic`, `Further` and `Spare` for the rest. A *pass* goes once through all
-//! attempts:
+//! another. A *turn* is one round of an attempt. An attempt gets at least `attempt.turns` turns,
+//! and then more until it has played for `attempt.repeats_for`. It ends sooner if the load's time
+//! is up, or if it has nothing to hit.
 //!
-//! ```text
-//!   ┌─> crash, failover ── a turn of each other ── random faults ── the rest ─┬── everything restarts
-//!   │                   └─ in between, the rounds of the walks ─────────────┘ │
-//!   └──────────────────────────── while time is left ─────────────────────────┘
-//! ```
+//! An attempt's `Rank` decides its place in the order and its claim to time. A *pass* goes through
+//! steps 1 to 4, and passes are repeated while time is left:
+//!
+//! 1. `Essential`: the first turn of `crash` and of `failover`, at each service.
+//! 2. `First`: the first turn of every other scenario.
+//! 3. Random faults.
+//! 4. `Basic`, `Further` and `Spare`: all remaining turns, the plainest first.
+//! 5. `Closing`: all nodes restart, once, after the last pass.
+//!
+//! The turns of the rank `Walk` are slipped in between those of steps 2 to 4. The rank `Last` is
+//! for faults on a job queue, and has a supply of its own, `after_load`.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -38,19 +43,19 @@ use crate::rounds::{Round, RoundResult, Supply, Timing};
 /// each of its rounds. Slow checks must not leave it only one turn.
 const STRETCH_MAX: u32 = 3;
 
-/// The time of a pass's other rounds over which the walks are spread. Most bugs show by then.
-const WALKS_AMONG: Duration = Duration::from_secs(20);
+/// A walk aims to have played all its time once the other rounds of its pass have taken this long.
+/// Most bugs show by then.
+const WALK_SPREAD: Duration = Duration::from_secs(20);
 
-/// Half the time of a walk's usual round. `is_walk_due` adds it to the time that a walk has played.
-/// Otherwise every walk would be due at once, even one with time for only a single round.
-const WALK_ROUND: Duration = Duration::from_secs(2);
+/// Half the time of a walk's usual round.
+const HALF_WALK_ROUND: Duration = Duration::from_secs(2);
 
-/// The agenda of generated rounds that are still to come.
+/// The generated rounds that are still to come.
 #[derive(Default)]
 pub struct GeneratedScripts {
     agenda: VecDeque<AgendaItem>,
     /// The walks of the current pass. The walk at the front comes next, or has the current round.
-    walks: VecDeque<AttemptTurns>,
+    walks: VecDeque<AttemptState>,
     is_walking: bool,
     /// The time at which the current round began. `time_of_others` is the total of this pass's
     /// rounds, without the walks.
@@ -58,14 +63,17 @@ pub struct GeneratedScripts {
     time_of_others: Duration,
     /// The time of the walks in all passes, with their checks.
     time_of_walks: Duration,
-    /// The attempts whose clock no node reads, or whose edge has no traffic.
-    unused: Vec<Attempt>,
+    /// The attempts that had nothing to hit: no node reads its clock, or their edge has no traffic.
+    /// Later attempts at the same place are skipped.
+    fruitless: Vec<Attempt>,
 }
 
 enum AgendaItem {
-    Attempt(Box<AttemptTurns>),
+    Attempt(Box<AttemptState>),
     /// The random faults of this pass, which are generated only when their time is known.
     Draw(u64),
+    /// The random faults, once generated. Here and below, `first_fault` is the number of faults
+    /// that the load had had when this item or pass began.
     Random {
         scripts: TimedScripts,
         first_fault: usize,
@@ -77,11 +85,12 @@ enum AgendaItem {
 }
 
 /// The progress of one attempt through its turns.
-struct AttemptTurns {
+struct AttemptState {
     planned: PlannedAttempt,
     /// The rank in this pass. After the first pass, every attempt is `Spare`: it runs only if the
     /// load has time left.
     rank: Rank,
+    /// The number of the next turn, from 0.
     turn: usize,
     /// An offset to `turn`. The script is written as if the attempt had had this many more turns.
     skipped_turns: usize,
@@ -95,6 +104,7 @@ struct AttemptTurns {
 }
 
 impl GeneratedScripts {
+    /// Returns the supply for the load itself, beginning with its first pass.
     pub fn of_load(stage: &LiveStage<'_>) -> GeneratedScripts {
         let mut scripts = GeneratedScripts::default();
         scripts.add_pass(stage, 0);
@@ -105,17 +115,19 @@ impl GeneratedScripts {
             .print_line(&stage.budget.describe_end());
 
         // Play the random faults first if some kinds have no script, so that those do not depend on
-        // the time that is left.
+        // the time that is left. With `is_only_walk`, a soak leaves them to its other runs.
         let faults = &stage.load.plan.faults;
         if faults.has_unscripted_kinds() && !faults.is_only_walk {
             scripts
                 .agenda
                 .retain(|it| !matches!(it, AgendaItem::Draw(_)));
-            scripts.begin_random(stage, &stage.journal.planned);
+            let generated_before_load = &stage.journal.planned;
+            scripts.begin_random(stage, generated_before_load);
         }
         scripts
     }
 
+    /// Returns the supply for the very end of a run on a job queue: faults that no request follows.
     pub fn after_load(stage: &LiveStage<'_>) -> GeneratedScripts {
         let mut scripts = GeneratedScripts::default();
         scripts.add_attempts(stage, 0, &[Rank::Last]);
@@ -124,7 +136,7 @@ impl GeneratedScripts {
 
     fn add_pass(&mut self, stage: &LiveStage<'_>, pass: u64) {
         self.time_of_others = Duration::ZERO;
-        self.walks = plan_turns(stage, pass, &[Rank::Walk]).collect();
+        self.walks = plan_attempts(stage, pass, &[Rank::Walk]).collect();
         self.add_attempts(stage, pass, &[Rank::Essential, Rank::First]);
         if !stage.load.plan.faults.is_only_walk {
             self.agenda.push_back(AgendaItem::Draw(pass));
@@ -137,7 +149,7 @@ impl GeneratedScripts {
     }
 
     fn add_attempts(&mut self, stage: &LiveStage<'_>, pass: u64, ranks: &[Rank]) {
-        let all = plan_turns(stage, pass, ranks).map(Box::new);
+        let all = plan_attempts(stage, pass, ranks).map(Box::new);
         self.agenda.extend(all.map(AgendaItem::Attempt));
     }
 
@@ -147,15 +159,19 @@ impl GeneratedScripts {
         let Some(walk) = self.walks.front() else {
             return false;
         };
-        let played = walk.time_played + WALK_ROUND;
-        let is_behind = played.div_duration_f64(walk.planned.attempt.repeats_for)
-            <= self.time_of_others.div_duration_f64(WALKS_AMONG);
+        // Compare the shares of time that the walk and the other rounds have had. Count the walk up
+        // to the middle of its next round, or else every walk would be due at once. So a walk of 4
+        // s has its only round when the others are halfway through `WALK_SPREAD`.
+        let played = walk.time_played + HALF_WALK_ROUND;
+        let share_of_walk = played.div_duration_f64(walk.planned.attempt.repeats_for);
+        let share_of_others = self.time_of_others.div_duration_f64(WALK_SPREAD);
+        let is_behind = share_of_walk <= share_of_others;
 
         match self.agenda.front() {
             Some(AgendaItem::EndOfPass { .. }) => true,
-            // The essential attempts come first, because a walk needs the time of a failover.
-            // Random faults have times of their own.
-            Some(AgendaItem::Attempt(turns)) if turns.planned.attempt.rank == Rank::Essential => {
+            // The essential attempts come first, because a walk must know how long a failover
+            // takes. Random faults have times of their own.
+            Some(AgendaItem::Attempt(state)) if state.planned.attempt.rank == Rank::Essential => {
                 false
             }
             Some(AgendaItem::Random { .. }) | None => false,
@@ -168,7 +184,7 @@ impl GeneratedScripts {
     /// Counts the scenarios that have not had any turn yet.
     fn count_first_turns(&self) -> usize {
         let is_first = |item: &&AgendaItem| match item {
-            AgendaItem::Attempt(turns) => turns.rank == Rank::First && turns.turn == 0,
+            AgendaItem::Attempt(state) => state.rank == Rank::First && state.turn == 0,
             AgendaItem::Draw(pass) => *pass == 0,
             AgendaItem::Random { .. } | AgendaItem::EndOfPass { .. } => false,
         };
@@ -176,18 +192,18 @@ impl GeneratedScripts {
     }
 
     /// Returns the attempt of the current round.
-    fn current(&mut self) -> Option<&mut AttemptTurns> {
+    fn current(&mut self) -> Option<&mut AttemptState> {
         match self.agenda.front_mut() {
             _ if self.is_walking => self.walks.front_mut(),
-            Some(AgendaItem::Attempt(turns)) => Some(turns),
+            Some(AgendaItem::Attempt(state)) => Some(state),
             _ => None,
         }
     }
 
     /// Adds the time of the last round, which has been checked by now.
     fn close_round(&mut self, stage: &mut LiveStage<'_>) {
-        if let Some(turns) = self.current() {
-            turns.close_turn(stage);
+        if let Some(state) = self.current() {
+            state.close_turn(stage);
         }
 
         let time = self.round_began.replace(Instant::now());
@@ -200,6 +216,7 @@ impl GeneratedScripts {
         }
     }
 
+    /// Cuts these faults into rounds, and puts them at the front of the agenda.
     fn begin_random(&mut self, stage: &LiveStage<'_>, faults: &[ScheduledFault]) {
         self.agenda.push_front(AgendaItem::Random {
             scripts: stage.pace(faults),
@@ -243,7 +260,10 @@ impl GeneratedScripts {
     }
 
     fn is_any_clock_read(&self, stage: &LiveStage<'_>) -> bool {
-        let unread = self.unused.iter().filter(|it| it.kind == FaultKind::Clock);
+        let unread = self
+            .fruitless
+            .iter()
+            .filter(|it| it.kind == FaultKind::Clock);
         let all = stage
             .layout
             .services
@@ -267,8 +287,8 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
             }
 
             let round = match self.agenda.front_mut()? {
-                AgendaItem::Attempt(turns) if !turns.is_among(&self.unused) => {
-                    turns.write_round(stage).await
+                AgendaItem::Attempt(state) if !state.is_among(&self.fruitless) => {
+                    state.write_round(stage).await
                 }
                 AgendaItem::Random { scripts, .. } => scripts.next_in_time(stage).await,
                 _ => None,
@@ -281,17 +301,17 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
     }
 
     fn note_result(&mut self, stage: &mut LiveStage<'_>, result: RoundResult) {
-        let Some(turns) = self.current() else {
+        let Some(state) = self.current() else {
             return;
         };
         let result = result.map_err(|it| it.miss);
 
-        let attempt = turns.planned.attempt.clone();
-        let may_be_unused = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
-        let is_unused = may_be_unused && matches!(result, Err(Miss::NotApplicable(_)));
-        turns.end_turn(stage, result);
-        if is_unused {
-            self.unused.push(attempt);
+        let attempt = state.planned.attempt.clone();
+        let may_be_fruitless = attempt.kind == FaultKind::Clock || attempt.edge.is_some();
+        let is_fruitless = may_be_fruitless && matches!(result, Err(Miss::NotApplicable(_)));
+        state.end_turn(stage, result);
+        if is_fruitless {
+            self.fruitless.push(attempt);
         }
     }
 
@@ -300,11 +320,11 @@ impl Supply<LiveStage<'_>> for GeneratedScripts {
     }
 }
 
-fn plan_turns(
+fn plan_attempts(
     stage: &LiveStage<'_>,
     pass: u64,
     ranks: &[Rank],
-) -> impl Iterator<Item = AttemptTurns> {
+) -> impl Iterator<Item = AttemptState> {
     let mut all = plan_pass(&stage.layout, stage.load.plan.seed, pass);
     all.retain(|it| ranks.contains(&it.attempt.rank));
     if stage.load.plan.faults.is_only_walk {
@@ -325,7 +345,7 @@ fn plan_turns(
         first_walk_turn = usize::from(rng.random::<u8>());
     }
 
-    all.into_iter().map(move |planned| AttemptTurns {
+    all.into_iter().map(move |planned| AttemptState {
         rank: if pass == 0 {
             planned.attempt.rank
         } else {
@@ -345,7 +365,7 @@ fn plan_turns(
     })
 }
 
-impl AttemptTurns {
+impl AttemptState {
     fn close_turn(&mut self, stage: &mut LiveStage<'_>) {
         if let Some(began) = self.turn_began.take() {
             stage.budget.add_turn(began.elapsed());
@@ -377,7 +397,8 @@ impl AttemptTurns {
             let turn = self.skipped_turns + self.turn;
             let steps = stage.write_steps(attempt, label, turn).await;
             // No steps mean that the scenario has nothing more to try, as when it waits for a call
-            // on a file and the nodes have made none.
+            // on a file and the nodes have made none. `{data}` is the manifest's word for their
+            // folder.
             if steps.is_empty() {
                 self.end_turn(stage, Err(Miss::NotApplicable("needs writes to {data}")));
                 continue;
@@ -426,12 +447,17 @@ impl AttemptTurns {
         self.time_played += self.turn_began.map_or(Duration::ZERO, |it| it.elapsed());
         self.is_over = match result {
             Err(Miss::NoTime) => true,
-            // Try again only if the next turn waits for another output, or for a call that the
-            // first wait has revealed. A turn that never began had no steps, and revealed nothing.
+            // The turn had nothing to hit. Try again only if the next turn aims at something else:
+            //
+            // - `crash-at` ends a node after another kind of message or write in each turn.
+            // - An attempt at a rare system call may have seen one during its first turn.
+            //
+            // A turn that never began had no steps, and saw nothing.
             Err(Miss::NotApplicable(_)) => {
                 let attempt = &self.planned.attempt;
-                let has_other_aim = attempt.kind == FaultKind::CrashAt
-                    || attempt.evidence == Some(Evidence::RareCall) && self.turn == 1;
+                let may_have_seen_call =
+                    attempt.evidence == Some(Evidence::RareCall) && self.turn == 1;
+                let has_other_aim = attempt.kind == FaultKind::CrashAt || may_have_seen_call;
                 !has_other_aim || self.turn_began.is_none()
             }
             _ => false,
@@ -446,11 +472,11 @@ impl AttemptTurns {
         }
     }
 
-    /// Returns whether this attempt has the same edge, or the same service and kind, as an unused
-    /// one.
-    fn is_among(&self, unused: &[Attempt]) -> bool {
+    /// Returns whether this attempt has the same edge, or the same service and kind, as one of the
+    /// `fruitless` ones.
+    fn is_among(&self, fruitless: &[Attempt]) -> bool {
         let attempt = &self.planned.attempt;
-        unused.iter().any(|other| match &other.edge {
+        fruitless.iter().any(|other| match &other.edge {
             Some(_) => other.edge == attempt.edge,
             None => (other.service, other.kind) == (attempt.service, attempt.kind),
         })
@@ -458,10 +484,13 @@ impl AttemptTurns {
 }
 
 impl LiveStage<'_> {
-    /// Returns the rank by which a turn gets its time. No run should end without an essential
-    /// scenario, or without the first restart. So an essential scenario stays urgent until it has
-    /// counted at its service (`is_open`). The first closing restart is urgent unless `--time`
-    /// fixes the length of the load (`can_grow`).
+    /// Returns the rank by which a turn gets its time. Three kinds of turn are promoted, because no
+    /// run should end without them:
+    ///
+    /// - A later turn of `crash` or `failover`, while no turn has counted at its service
+    ///   (`is_open`). Only their first turn is `Essential` by itself, and that may have missed.
+    /// - The first turn of a walk.
+    /// - The first turn of the closing restarts, unless `--time` has fixed the length of the load.
     fn urgency(&self, planned: &PlannedAttempt, rank: Rank, turn: usize) -> Rank {
         let is_needed = match rank {
             Rank::Basic => {
@@ -477,7 +506,9 @@ impl LiveStage<'_> {
         if is_needed { Rank::Essential } else { rank }
     }
 
-    /// Adds the result of a turn to the tally, with the evidence that its scenario needs.
+    /// Adds the result of a turn to the *tally*, from which the report says how often each scenario
+    /// was reached. Some scenarios also need `Evidence`: an event that they aim for but cannot
+    /// force, such as a client's timeout.
     fn count_turn(
         &mut self,
         planned: &PlannedAttempt,
@@ -486,33 +517,38 @@ impl LiveStage<'_> {
     ) {
         let attempt = &planned.attempt;
         let service = &self.layout.services[attempt.service];
-        let last_fault = self.handles.keys().last().and_then(|id| self.report(*id));
-        let has_effect = last_fault.is_some_and(|it| it.effective);
-        let mut faults = self.handles.keys().filter_map(|id| self.report(*id));
+        let last_fault = self
+            .round_faults
+            .keys()
+            .last()
+            .and_then(|id| self.report(*id));
+        let has_last_fault_hit = last_fault.is_some_and(|it| it.effective);
+        let mut faults = self.round_faults.keys().filter_map(|id| self.report(*id));
         let result = result.and(require_effect(faults.any(|it| it.effective)));
-        let turns = self.tally.at(&planned.scenario, attempt.service);
+        let tally = self.tally.at(&planned.scenario, attempt.service);
+        // The results of the waits in this turn's script.
         let seen = std::mem::take(&mut self.seen);
 
         // A failover is counted by the takeover that was seen, whatever the later steps did.
         if planned.scenario.essential == Some(Essential::Failover)
             && let Some(takeover) = seen.takeover
             && result != Err(Miss::NoTime)
-            && has_effect
+            && has_last_fault_hit
         {
             // `Unnoticed` means that writes never stalled. Without a leader probe, the fault may
             // have hit a follower, so the failover counts once every node has been hit. With a
             // probe, the leader was hit and a takeover should have shown.
             match (takeover, &service.leader) {
-                (Takeover::Seen, _) => turns.add(Ok(())),
-                (Takeover::Unnoticed, None) => turns.add_unnoticed_failover(service.nodes.len()),
-                (Takeover::Unnoticed, Some(_)) => turns.add(Err(Miss::Goal(
+                (Takeover::Seen, _) => tally.add(Ok(())),
+                (Takeover::Unnoticed, None) => tally.add_unnoticed_failover(service.nodes.len()),
+                (Takeover::Unnoticed, Some(_)) => tally.add(Err(Miss::Goal(
                     "no key stalled, and no role moved".to_owned(),
                 ))),
             }
-            // Add a later miss as well. The failover still counts if no client asked the old leader
-            // afterwards.
+            // A later step may have missed, such as the wait for a client to ask the old leader.
+            // Add that miss for the report. It does not undo the failover that was just counted.
             if result.is_err() {
-                turns.add(result);
+                tally.add(result);
             }
             return;
         }
@@ -520,16 +556,16 @@ impl LiveStage<'_> {
         match (attempt.evidence, &result) {
             (None, _) | (_, Err(Miss::NoTime)) => {}
             (Some(Evidence::WriteTraffic), Ok(())) => {
-                turns.add_evidence(Evidence::WriteTraffic, seen.has_write_traffic);
+                tally.add_evidence(Evidence::WriteTraffic, seen.has_write_traffic);
                 // A turn that met no write traffic does not count as reached.
                 if !seen.has_write_traffic {
                     return;
                 }
             }
-            (Some(Evidence::Timeout), Ok(())) => turns.add_evidence(Evidence::Timeout, has_timeout),
-            (Some(Evidence::RareCall), _) => turns.add_evidence(Evidence::RareCall, result.is_ok()),
+            (Some(Evidence::Timeout), Ok(())) => tally.add_evidence(Evidence::Timeout, has_timeout),
+            (Some(Evidence::RareCall), _) => tally.add_evidence(Evidence::RareCall, result.is_ok()),
             (Some(_), Err(_)) => {}
         }
-        turns.add(result);
+        tally.add(result);
     }
 }

@@ -1,6 +1,12 @@
-//! Keeps the record of the load, the phase of a run in which clients and faults are active.
-//! `campaign.toml` gets each script before it is played, and `schedule.json` gets the faults as
-//! they were carried out.
+//! Keeps the record of the load, the phase of a run in which clients and faults are active. The
+//! report and `tribunal replay` are based on it. The record has two forms:
+//!
+//! - The *schedule*, in `schedule.json`, lists the faults with the times at which they came.
+//! - The *scripts*, in `campaign.toml`, list the steps of each round, such as `kill leader` and
+//!   `await failover`. Each is saved before it is played. A list of scripts is a `Playlist`.
+//!
+//! If the faults of a run waited for the system, fixed times would not reproduce it. Such a run
+//! `is_recorded_as_scripts`, and a replay follows those. Any other replay follows the schedule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -77,9 +83,8 @@ impl FaultJournal {
         script: &Script,
         folder: &RunFolder,
     ) -> anyhow::Result<Option<usize>> {
-        // Scripts are saved only if the run generates its faults, and each fault waits for the
-        // system to recover. Otherwise the schedule describes the run.
-        if !self.plan.faults.is_drawn() || !self.plan.is_recorded_as_scripts() {
+        let generates_faults = self.plan.faults.is_drawn();
+        if !generates_faults || !self.plan.is_recorded_as_scripts() {
             return Ok(None);
         }
 
@@ -126,6 +131,8 @@ impl FaultJournal {
         round
     }
 
+    /// Notes the time at which a step begins. A fault with `--at` is handed to the nemesis early,
+    /// and begins only at that time after the start of its round.
     pub fn note_step(&mut self, position: usize) {
         let now_ms = self.history_ms();
         if let Some(round) = &mut self.open_round {
@@ -230,8 +237,9 @@ impl FaultJournal {
             self.schedule.faults = std::mem::take(&mut self.planned);
         }
 
-        // A kind that has no effect on this system must not make the replay unknown. With
-        // `has_all_kinds`, a run needs an effect from only one of its kinds.
+        // A default kind may have had nothing to hit in this system. A replay names its kinds, and
+        // would be unknown if one of them had no effect. So save the plan as if it had `--faults
+        // all` (`has_all_kinds`), which demands an effect from only one kind.
         let reports = nemesis.reports();
         let mut in_vain = self.schedule.kinds();
         in_vain.retain(|kind| !reports.iter().any(|it| it.fault == *kind && it.effective));

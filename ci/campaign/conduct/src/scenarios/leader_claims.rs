@@ -1,6 +1,12 @@
-//! Tracks which nodes claim to lead, and decides whether another node has taken over a leader's
-//! role. Scripts need this for the target `leader` and for the step `await failover`. A service
-//! with *shards* divides its keys among several leaders.
+//! Tracks which nodes claim to lead, and decides whether another node has taken over from a leader.
+//! Scenarios need this for the target `leader` and for the step `await failover`.
+//!
+//! A probe says only that a node leads, and not what it leads. That matters for a service with
+//! *shards*, which divides its keys among several leaders. Say that n3 and n4 each lead a shard,
+//! and n4 is killed. If n2 then claims to lead, it has taken over from n4. A claim of n3 shows
+//! nothing, because n3 led before.
+//!
+//! A `service` is a position in the list of the system's services.
 
 use std::collections::BTreeMap;
 
@@ -9,32 +15,33 @@ use tribunal_nemesis::{Leader, Node};
 #[derive(Default)]
 pub struct LeaderClaims {
     /// The nodes that claimed to lead when this round last chose a leader.
-    named: Vec<Node>,
-    /// For each service by position, true if it had several leaders at first. Several leaders later
-    /// on may be claiming the same role.
+    known_leaders: Vec<Node>,
+    /// For each service that has had a leader, true if it had several at the first sighting in the
+    /// run. Later sightings do not count: after a fault, one of two claims may come from a deposed
+    /// leader that has not noticed.
     has_shards: BTreeMap<usize, bool>,
 }
 
 impl LeaderClaims {
     pub fn begin_round(&mut self) {
-        self.named.clear();
+        self.known_leaders.clear();
     }
 
     /// Chooses the leader for a step: the one with the highest epoch. In a tie, prefers a node that
-    /// was not leading before.
+    /// was not leading before, because the older claim may be that of a deposed leader.
     pub fn choose(&mut self, service: usize, leaders: &[Leader]) -> Option<Node> {
         let chosen = leaders
             .iter()
-            .max_by_key(|it| (it.epoch, !self.named.contains(&it.node)))?;
+            .max_by_key(|it| (it.epoch, !self.known_leaders.contains(&it.node)))?;
         self.has_shards.entry(service).or_insert(leaders.len() > 1);
-        self.named = leaders.iter().map(|it| it.node).collect();
+        self.known_leaders = leaders.iter().map(|it| it.node).collect();
         Some(chosen.node)
     }
 
-    /// Returns the leader of each shard. Without shards, a claim counts only if no other claim is
-    /// as new.
+    /// Returns the leader of each shard. Without shards, that is the node with the highest epoch.
+    /// Unlike `choose`, this does not guess: in a tie the leader is unknown, and the list is empty.
     pub fn current(&mut self, service: usize, mut leaders: Vec<Leader>) -> Vec<Node> {
-        // Call `choose` only to update `named` and `has_shards`.
+        // Call `choose` only to update `known_leaders` and `has_shards`.
         self.choose(service, &leaders);
         if !self.has_shards(service) {
             let newest = leaders.iter().map(|it| it.epoch).max();
@@ -51,27 +58,28 @@ impl LeaderClaims {
     }
 
     pub fn has_had_leader(&self, service: usize) -> bool {
+        // `choose` adds the entry when it first sees a leader.
         self.has_shards.contains_key(&service)
     }
 
     /// Returns whether one of these nodes claimed to lead when this round last chose a leader.
     pub fn is_any_leader(&self, nodes: &[Node]) -> bool {
-        nodes.iter().any(|it| self.named.contains(it))
+        nodes.iter().any(|it| self.known_leaders.contains(it))
     }
 
-    /// Returns whether a role is vacant without the nodes that are `away`, and one of the `rest`
-    /// could show that it has taken that role.
+    /// Returns whether a leader is `away`, and its successor could be recognised. That needs a node
+    /// among the `rest` that does not lead yet.
     pub fn expects_successor(&self, away: &[Node], rest: &[Node]) -> bool {
-        self.is_any_leader(away) && rest.iter().any(|it| !self.named.contains(it))
+        self.is_any_leader(away) && rest.iter().any(|it| !self.known_leaders.contains(it))
     }
 
-    /// Returns whether one of the remaining leaders has the vacant role, and not only that of its
-    /// own shard.
+    /// Returns whether one of the remaining `leaders` has taken over. With shards, it must be a
+    /// node that did not lead before.
     pub fn has_successor(&self, service: usize, leaders: &[Leader]) -> bool {
         let has_shards = self.has_shards(service);
         leaders
             .iter()
-            .any(|it| !has_shards || !self.named.contains(&it.node))
+            .any(|it| !has_shards || !self.known_leaders.contains(&it.node))
     }
 }
 

@@ -1,5 +1,18 @@
 //! Supplies the rounds of the scripts that a plan lists: those of a user's campaign file, of a
-//! replay, or of a soak that repeats one scenario. A *script* is the steps of one `[[scenario]]`.
+//! replay, or of a soak that repeats one scenario. A *script* is the steps of one `[[scenario]]`,
+//! and the `Playlist` has them all. The loop of rounds calls `next_round`, plays the script, and
+//! reports back with `note_result`.
+//!
+//! A round *counts* if every step did what it says. Otherwise it has *missed* a step, such as a
+//! wait for a failover that never came. A *pass* goes once through the list, and plays each script
+//! until its number of `rounds` have counted. A script is *given up* in these cases:
+//!
+//! - Its rounds have missed too often: five times, plus two for each round that counted.
+//! - A round has missed after commands that may have changed the nodes, so it cannot be repeated.
+//! - The time ran out at an `expect` step, which waits for a command to print a given output.
+//!
+//! In the end, `describe_untested` says if the run has tested less than its scripts ask for. The
+//! verdict is then unknown.
 
 use tokio::time::Instant;
 use tribunal_cluster::run_state::RunState;
@@ -59,8 +72,8 @@ impl<'a> ListedScripts<'a> {
         faults: &[FaultReport],
         rounds: &[RoundReport],
     ) -> Option<String> {
-        // A soak has written the scripts of a steered run, and its other runs can make up for a
-        // miss.
+        // In a *steered* run, a soak has written the scripts, to aim at a trigger point. Its other
+        // runs can make up for a miss.
         if self.plan.series.is_steered() {
             return None;
         }
@@ -82,32 +95,39 @@ impl<'a> ListedScripts<'a> {
         }
 
         let mut all = self.playlist.scripts.iter().zip(&self.progress);
-        let (script, own) = all.find(|(it, own)| !it.is_optional && own.met < it.rounds.into())?;
-        let (name, met, rounds) = (&script.name, own.met, script.rounds);
+        let (script, results) =
+            all.find(|(it, results)| !it.is_optional && results.met < it.rounds.into())?;
+        let (name, met, rounds) = (&script.name, results.met, script.rounds);
         Some(format!(
             "{name} had only {met} of its {rounds} rounds; raise --time, or leave it out"
         ))
     }
 
     fn is_over(&self) -> bool {
-        // A script on fresh nodes has one round here. Its next round needs a run of its own.
+        // A script with `fresh = true` needs new nodes for each round, so a run has only one.
         if self.current().is_fresh {
             return self.progress[self.index].played > 0;
         }
 
         let time = self.plan.time;
         // After a script has been given up, finish this pass but begin no other.
-        let is_stuck = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
-        // Without `--time`, the number of passes decides. `time.most` is the time that a soak
-        // leaves to this run.
-        if time.can_grow {
-            return is_stuck
-                || self.began.elapsed() >= time.most && !self.plan.series.is_steered()
-                || self.finished_passes >= self.playlist.repeat.max(1);
+        let ends_after_giving_up = self.index == 0 && self.progress.iter().any(|it| it.is_given_up);
+        if ends_after_giving_up {
+            return true;
         }
 
-        // Play at least one round, however short the time is.
-        is_stuck || self.progress[0].played > 0 && self.began.elapsed() >= time.length.0
+        let has_fixed_time = !time.can_grow;
+        if has_fixed_time {
+            // Play at least one round, however short `--time` is.
+            let has_begun = self.progress[0].played > 0;
+            return has_begun && self.began.elapsed() >= time.length.0;
+        }
+
+        // Without `--time`, the number of passes decides. A soak may also limit the time of this
+        // run, unless the scripts are its own.
+        let is_past_soak_limit =
+            self.began.elapsed() >= time.most && !self.plan.series.is_steered();
+        is_past_soak_limit || self.finished_passes >= self.playlist.repeat.max(1)
     }
 
     fn advance(&mut self) {
@@ -123,19 +143,21 @@ impl<S> Supply<S> for ListedScripts<'_> {
             return None;
         }
 
-        // `turn` decides which nodes `any` chooses, and usually advances with each round. Damage to
-        // files may persist, so damaging further nodes could exceed the contract. With such a
-        // script, only rounds that did not count advance the turn.
-        let own = &self.progress[self.index];
-        let mut turn = own.played;
+        // A step may leave the choice of its node to the run, as in `kill any`. `turn` decides that
+        // choice, and usually advances with each round. Damage to files may persist, so damaging
+        // further nodes could exceed the contract. With such a script, only rounds that did not
+        // count advance the turn.
+        let results = &self.progress[self.index];
+        let mut turn = results.played;
         if self.current().corrupts_files() {
-            turn -= own.met as usize;
+            turn -= results.met as usize;
         }
         Some(Round {
             script: self.current().clone(),
             index: Some(self.index),
             label: format!("scripts/{}", self.index),
             turn,
+            // Let the clients work for a moment before the first step.
             timing: Timing::AfterCalm,
             deadline: None,
         })
@@ -145,11 +167,11 @@ impl<S> Supply<S> for ListedScripts<'_> {
         let script = self.current();
         self.count.add(script, result.is_ok());
 
-        let own = &mut self.progress[self.index];
-        own.played += 1;
-        own.is_given_up = self.count.has_given_up();
+        let results = &mut self.progress[self.index];
+        results.played += 1;
+        results.is_given_up = self.count.has_given_up();
         match result {
-            Ok(()) => own.met += 1,
+            Ok(()) => results.met += 1,
             Err(mut missed) => {
                 let (step, why) = (describe_step(script, missed.position), missed.miss.reason());
                 self.run
@@ -162,17 +184,17 @@ impl<S> Supply<S> for ListedScripts<'_> {
                     );
                     // `Miss::Goal` is the kind of miss that carries a free text.
                     missed.miss = Miss::Goal(why);
-                    own.is_given_up = true;
+                    results.is_given_up = true;
                 }
-                // Give up if the time ran out at an expectation, because its output was wrong until
+                // If the time ran out at an `expect`, its command printed the wrong output until
                 // then.
-                own.is_given_up |=
+                results.is_given_up |=
                     missed.miss == Miss::NoTime && script.steps[missed.position].is_expectation();
-                own.last_miss = Some(missed);
+                results.last_miss = Some(missed);
             }
         }
 
-        if own.is_given_up || !self.count.needs_more(script) {
+        if results.is_given_up || !self.count.needs_more(script) {
             self.advance();
         }
     }
@@ -187,36 +209,38 @@ impl<S> Supply<S> for ListedScripts<'_> {
 fn describe_unreached(scripts: &[Script], progress: &[ScriptProgress]) -> Option<String> {
     let is_any_met = progress.iter().any(|it| it.met > 0);
     let mut all = scripts.iter().zip(progress);
-    let (script, own) = all.find(|(script, own)| {
-        own.is_given_up || own.met == 0 && !(script.is_optional && is_any_met)
+    let (script, results) = all.find(|(script, results)| {
+        let may_be_unmet = script.is_optional && is_any_met;
+        results.is_given_up || (results.met == 0 && !may_be_unmet)
     })?;
 
-    let MissedStep { position, miss } = own.last_miss.clone().unwrap_or(MissedStep {
+    let MissedStep { position, miss } = results.last_miss.clone().unwrap_or(MissedStep {
         position: 0,
         miss: Miss::NoTime,
     });
     let (step, why) = (describe_step(script, position), miss.reason());
-    Some(match own.met {
+    Some(match results.met {
         0 => format!("never reached {step}: {why}"),
         met => {
-            let played = plural(own.played as u64, "round");
+            let played = plural(results.played as u64, "round");
             format!("reached {step} in only {met} of {played}: {why}")
         }
     })
 }
 
-/// Names a fault that every round has skipped. On a slow host, the test of a bug would otherwise
-/// pass without that fault.
+/// Names a fault that every round has skipped. An optional fault is skipped if its nodes are not
+/// back from an earlier fault in time, which on a slow host may happen in every round. The test of
+/// a bug would then pass without that fault.
 fn describe_skipped(scripts: &[Script], rounds: &[RoundReport]) -> Option<String> {
     let mut needed = (1..).zip(scripts).filter(|(_, it)| !it.is_optional);
     needed.find_map(|(number, script)| {
-        let own = Vec::from_iter(
+        let results = Vec::from_iter(
             rounds
                 .iter()
                 .filter(|it| it.script == number && it.is_met()),
         );
-        let is_skipped = |position: &usize| own.iter().all(|it| it.steps[*position].skipped);
-        let position = (0..own.first()?.steps.len()).find(is_skipped)?;
+        let is_skipped = |position: &usize| results.iter().all(|it| it.steps[*position].skipped);
+        let position = (0..results.first()?.steps.len()).find(is_skipped)?;
 
         let step = describe_step(script, position);
         Some(format!(

@@ -1,6 +1,9 @@
 //! Supplies extra scripts at the end of a load with random faults, if those faults have tested too
-//! little. The load has two *goals*: every kind of fault must take effect, and an operation must
-//! succeed under a fault.
+//! little. The load has two *goals*: the kinds of fault that the run needs must take effect, and an
+//! operation must succeed under a fault. Otherwise the verdict is unknown.
+//!
+//! Each extra script has two steps: inject one of the run's faults again, and hold it until the
+//! goal is reached. The `LiveStage` plays it on the cluster.
 
 use std::collections::BTreeMap;
 
@@ -37,7 +40,10 @@ enum Lack {
 }
 
 impl MakeUpScripts {
+    /// Returns a goal that is not reached and has tries left, with the fault to try for it.
     fn find_lack(&self, stage: &LiveStage<'_>) -> Option<(Lack, ScheduledFault)> {
+        // More time is useless if a node has crashed, or if the rate is too low for another
+        // operation.
         if !stage.load.can_gain_from_time() {
             return None;
         }
@@ -78,6 +84,7 @@ impl Supply<LiveStage<'_>> for MakeUpScripts {
         (fault.after, fault.since, fault.file) = (None, None, None);
         let wait = generated_step(&format!("await {condition} --within {GOAL_WITHIN}"));
         let steps = vec![FaultStep::held(&fault).into(), wait];
+        // The round is reported under the scenario `random`.
         Some(Round::new(Script::drawn(RANDOM, steps), Timing::Now))
     }
 
@@ -100,10 +107,11 @@ impl LiveStage<'_> {
         let is_named = !plan.faults.is_default && !plan.faults.has_all_kinds;
         let mut faults = plan.load_schedule().ok()?.faults;
         faults.retain(|it| it.fault == kind);
-        // A fault on an edge may take effect if it is held for longer. Any other kind is retried
-        // only if the user named it and it never ran.
-        faults
-            .retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named && reports.is_empty());
+        // A fault on an edge may take effect if it is held for longer. Any other fault gets a try
+        // only if its kind was never injected, and the user named it. The verdict does not need a
+        // default kind that was never injected, nor every kind of `--faults all`.
+        let is_named_and_untried = is_named && reports.is_empty();
+        faults.retain(|it| matches!(it.targets, Targets::Edge(_)) || is_named_and_untried);
         faults.get(turn.checked_rem(faults.len())?).cloned()
     }
 
@@ -112,9 +120,12 @@ impl LiveStage<'_> {
     fn fault_without_success(&self, turn: usize) -> Option<ScheduledFault> {
         let (system, reports) = (&self.load.plan.system, self.load.nemesis.reports());
         let untested: Vec<&FaultReport> = match self.load.tests {
+            // The user's tests are the only clients, so one of them must have a result under a
+            // fault.
             Some(tests) if !self.layout.has_workload => {
                 untested::faults_without_result(system, &tests.record(), &reports)
             }
+            // `exposure` records which operations of the workload met which faults.
             _ => untested::untested_faults(system, &self.load.run().exposure(), &reports),
         };
         let report = untested.get(turn.checked_rem(untested.len())?)?;

@@ -1,5 +1,6 @@
 //! Carries out the `start` steps and the commands of scripts, as a human operator would, and keeps
-//! their record.
+//! their record. A *script* is the steps of a scenario. Its interpreter calls the methods of the
+//! trait `Operator` for every step that runs a command, starts a node or waits for a log line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,6 +29,8 @@ use crate::overtime::RunningLoad;
 const INTERVENTION: u64 = u64::MAX;
 
 pub struct LiveOperator<'a> {
+    /// Has the run's options (`plan`), its cluster (`live`), and the state of its clients
+    /// (`run()`).
     load: RunningLoad<'a>,
     /// The number of rounds with commands so far.
     rounds: usize,
@@ -80,6 +83,7 @@ impl<'a> LiveOperator<'a> {
     /// round.
     pub fn end_round(&mut self) -> Vec<CommandReport> {
         let (run, now) = (self.load.run(), self.load.run().now());
+        // Dropping a `StepProcess` kills it.
         for id in std::mem::take(&mut self.running).into_keys() {
             self.reports[id].span.until_ms = now.as_millis() as u64;
         }
@@ -92,10 +96,11 @@ impl<'a> LiveOperator<'a> {
         std::mem::take(&mut self.reports)
     }
 
-    /// Notes that the next start of a late node is a restart.
+    /// Switches a late node to its command for restarts. Its first command may join the cluster,
+    /// which a restart must not do again.
     pub fn end_first_start(&mut self, node: Node) {
         if self.newcomers.remove(&node)
-            && let Err(why) = self.load.live.use_restart_command(self.plan_of(node))
+            && let Err(why) = self.load.live.use_restart_command(self.node_plan(node))
         {
             self.mistake = Some(WrongStep {
                 position: self.position,
@@ -111,12 +116,13 @@ impl<'a> LiveOperator<'a> {
         self.load.run().recovery().note_fault(INTERVENTION);
     }
 
-    fn plan_of(&self, node: Node) -> &'a NodePlan {
+    /// Returns the addresses and the data folder of a node.
+    fn node_plan(&self, node: Node) -> &'a NodePlan {
         &self.load.run().plans[usize::from(node) - 1]
     }
 
-    /// Fills in the settings that a `start` gave to this node. The plan fills in those that the
-    /// node shares with the run.
+    /// Replaces each `{set:NAME}` with the value that a `start` gave to this node. The other
+    /// placeholders stay, and are filled in later from the settings of the whole run.
     fn with_own_settings(&self, node: Node, words: &[String]) -> Vec<String> {
         let mut words = words.to_vec();
         for (name, value) in self.settings.get(&node).into_iter().flatten() {
@@ -159,18 +165,18 @@ impl<'a> LiveOperator<'a> {
         step: &CommandStep,
     ) -> Result<StepProcess, String> {
         let (plan, run) = (self.load.plan, self.load.run());
-        let node = self.plan_of(node).seen_by_clients(&run.plans);
+        let target = self.node_plan(node).seen_by_clients(&run.plans);
         let (line, directory) = match &step.program {
             StepProgram::Words(words) => (
-                plan.step_command(&self.with_own_settings(node.node, words), &node)?,
+                plan.step_command(&self.with_own_settings(target.node, words), &target)?,
                 plan.step_directory().to_owned(),
             ),
             StepProgram::Maintenance(name) => {
                 let line = run
                     .system
-                    .maintenance_command(name, &node)
+                    .maintenance_command(name, &target)
                     .ok_or("does not exist")?;
-                (line, manifest_folder(&*run.system, &node))
+                (line, manifest_folder(&*run.system, &target))
             }
         };
 
@@ -194,7 +200,7 @@ impl<'a> LiveOperator<'a> {
             arguments: line.arguments,
             environment: line.environment,
             directory,
-            log: node.run_folder().join(&report.output),
+            log: target.run_folder().join(&report.output),
         };
         Ok(StepProcess::spawn(command).await)
     }
@@ -215,8 +221,8 @@ impl<'a> LiveOperator<'a> {
             .saturating_sub(ended.elapsed())
             .as_millis() as u64;
         // A background command that had to be stopped has not failed.
-        span.ok =
-            outcome.satisfies(&step) || step.is_background && outcome.end == CommandEnd::Stopped;
+        let was_stopped = step.is_background && outcome.end == CommandEnd::Stopped;
+        span.ok = outcome.satisfies(&step) || was_stopped;
         Ok(outcome)
     }
 }
@@ -275,7 +281,10 @@ impl Operator for LiveOperator<'_> {
                 .or_default()
                 .extend(step.settings.clone());
             let words = self.with_own_settings(node, &step.arguments);
-            let arguments = self.load.plan.start_arguments(&words, self.plan_of(node))?;
+            let arguments = self
+                .load
+                .plan
+                .start_arguments(&words, self.node_plan(node))?;
             self.load.live.prepare_start(node, step, arguments).await
         })
     }

@@ -1,5 +1,13 @@
-//! Implements `Stage` for a running load. The player of scripts injects faults and waits for the
-//! system through that trait.
+//! Implements `Stage` for a running load. The *player* (`tribunal_scripts::player`) interprets the
+//! steps of a scenario's script, and calls these methods to inject faults and to wait for the
+//! system. The trait documents them. Most pass the call on to the nemesis or the clients, and add
+//! to the `journal`, the record of what was played.
+//!
+//! A step that does not do what it says returns a `Miss`, and its round does not count. With
+//! `Miss::Goal`, the step should have worked, and the report says "not reached". With
+//! `Miss::NotApplicable`, the run gave it nothing to hit, and the report says "not tried".
+//!
+//! A fault either has a length, or is *held* until a later step releases it.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -7,7 +15,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 use tribunal_cluster::client_gate::PauseGuard;
 use tribunal_nemesis::nemesis::HeldFault;
-use tribunal_nemesis::schedule::{FaultWindow, ScheduledFault, Targets, stream};
+use tribunal_nemesis::schedule::{FaultWindow, LastFault, ScheduledFault, Targets, stream};
 use tribunal_nemesis::{Cluster, FaultKind, FaultReport, Node, Outcome};
 use tribunal_scripts::fault_step::FaultStep;
 use tribunal_scripts::observations::Goal;
@@ -20,8 +28,8 @@ use crate::contention::{Contention, ContestPace, limit_rate};
 use crate::minority_loss;
 use crate::rounds::RoundStage;
 
-/// The time for which a fault with a length waits for its trigger call, or for its nodes.
-const MOMENT_WITHIN: Duration = Duration::from_secs(4);
+/// The time for which a fault with a length waits for its trigger point, or for its nodes.
+const TRIGGER_WITHIN: Duration = Duration::from_secs(4);
 
 /// The time within which a client that has timed out sends its next request.
 const NEXT_REQUEST_WITHIN: Duration = Duration::from_secs(1);
@@ -75,14 +83,16 @@ impl Stage for LiveStage<'_> {
 
     async fn note_end_of_steps(&mut self, are_met: bool) {
         self.contention = None;
-        // A round on new nodes begins as `is_halfway`, and stays so if it missed a step or has
-        // failed.
-        self.is_halfway &= !are_met || self.has_failed();
-        // No heal undoes the commands of half a script. So give the cluster up: restart no node,
-        // and keep the clients paused.
-        if self.is_halfway && self.must_abandon() {
+        if are_met && !self.has_failed() {
+            self.has_unfinished_fresh_round = false;
+        }
+        // A script with `fresh = true` runs on new nodes, and its commands may change them for
+        // good. No heal undoes half of such a script. So give the cluster up: restart no node, and
+        // keep the clients paused.
+        if self.has_unfinished_fresh_round && self.must_abandon() {
             self.load.nemesis.keep_nodes_down();
-            self.abandonment = Some(self.load.run().gate.close(Duration::ZERO).await.0);
+            let (pause, _) = self.load.run().gate.close(Duration::ZERO).await;
+            self.abandonment = Some(pause);
         }
     }
 
@@ -141,14 +151,15 @@ impl Stage for LiveStage<'_> {
     fn start(&mut self, mut fault: ScheduledFault, step: &FaultStep) -> u64 {
         self.end_first_starts(&fault);
         fault.at = self.journal.now();
-        // If the files that the fault waits for never get their call, as after a fix, take the
-        // rarest files instead.
+        // The fault may wait for a system call on certain files, such as a write to `state`. A fix
+        // of the system may write `state.tmp` instead, so that the call never comes. With
+        // `--or-rarest`, the fault then waits at the files that get this call least often.
         if step.can_change_file {
             fault.file = self.find_other_files(&fault).or(fault.file);
         }
         let id = self.journal.add(fault.clone(), step.is_held());
 
-        let mut usual_wait = MOMENT_WITHIN;
+        let mut usual_wait = TRIGGER_WITHIN;
         if step.is_held() {
             fault.lasts = HeldFault::ENDLESS;
             usual_wait = HeldFault::TARGET_TIMEOUT;
@@ -158,14 +169,14 @@ impl Stage for LiveStage<'_> {
         let within = step.within.filter(|_| !step.may_be_skipped());
         let wait = within.unwrap_or(usual_wait);
         let handle = self.load.nemesis.begin(fault, id, wait);
-        self.handles.insert(id, handle);
+        self.round_faults.insert(id, handle);
         id
     }
 
     fn start_timed(&mut self, faults: Vec<ScheduledFault>, within: Option<Duration>) -> Range<u64> {
         let plan = self.load.plan;
         let (first, now) = (self.journal.len(), self.journal.now());
-        let mut end = now;
+        let mut last_end = now;
         for mut fault in faults {
             self.end_first_starts(&fault);
             fault.at += self.round_began;
@@ -174,17 +185,19 @@ impl Stage for LiveStage<'_> {
             if plan.is_recorded_as_scripts() {
                 fault.at = fault.at.max(now);
             }
-            end = end.max(fault.end());
-            self.journal.add(fault, false);
+            last_end = last_end.max(fault.end());
+            let is_held = false;
+            self.journal.add(fault, is_held);
         }
 
         // `window` has the latest times at which a fault that waits for its trigger may still
-        // begin: `quiet` for faults on nodes and links, and `end` for requests to the cluster.
-        // Usually these are at the end of the load. If a check follows each round, or the faults
-        // end later, they get a window of their own.
+        // begin. A load ends with a quiet time, so faults on nodes and links must begin before
+        // `quiet`. Requests such as a change of members disturb little, and may begin until `end`.
         let mut window = plan.fault_window();
-        if plan.is_paced() || end > window.quiet {
-            let quiet = end + within.unwrap_or(MOMENT_WITHIN);
+        // That window is for the whole load. These faults need their own if a check follows each
+        // round (`is_paced`), or if they end later than the load was planned to.
+        if plan.is_paced() || last_end > window.quiet {
+            let quiet = last_end + within.unwrap_or(TRIGGER_WITHIN);
             let end = quiet + plan.deadlines.overtime();
             window = FaultWindow { quiet, end };
         }
@@ -192,25 +205,25 @@ impl Stage for LiveStage<'_> {
         let (schedule, part) = (&self.journal.schedule, first..self.journal.len());
         let ids = first as u64..part.end as u64;
         let handles = self.load.nemesis.begin_part(schedule, part, now, window);
-        self.handles.extend(ids.clone().zip(handles));
+        self.round_faults.extend(ids.clone().zip(handles));
         ids
     }
 
     fn release(&mut self, id: u64) {
         self.journal.note_release(id);
-        self.handles[&id].release();
+        self.round_faults[&id].release();
     }
 
     async fn await_in_place(&self, id: u64) -> bool {
-        self.handles[&id].is_in_place_in_time().await
+        self.round_faults[&id].is_in_place_in_time().await
     }
 
     async fn await_end(&self, id: u64) {
-        self.handles[&id].await_end().await;
+        self.round_faults[&id].await_end().await;
     }
 
     fn has_ended(&self, id: u64) -> bool {
-        self.handles[&id].is_over()
+        self.round_faults[&id].is_over()
     }
 
     fn report(&self, id: u64) -> Option<FaultReport> {
@@ -225,8 +238,10 @@ impl Stage for LiveStage<'_> {
         if let (Some(_), Some(reason)) = (&self.load.plan.faults.playlist, &report.reason) {
             Miss::Goal(reason.clone())
         } else if report.has_missed_moment() {
+            // The trigger point never came.
             Miss::NotApplicable("needs frequent calls on files")
         } else if report.fault == FaultKind::CrashAt {
+            // The node was to crash after a certain message or write, and had too few of them.
             Miss::NotApplicable("needs a higher --rate")
         } else if is_installed && report.fault == FaultKind::Clock {
             Miss::NotApplicable("needs a node that reads its clock")
@@ -254,6 +269,7 @@ impl Stage for LiveStage<'_> {
         Ok(())
     }
 
+    /// Writes data that only serves to make the system large.
     async fn add_ballast(
         &mut self,
         ballast: Ballast,
@@ -281,15 +297,16 @@ impl Stage for LiveStage<'_> {
     }
 
     async fn await_survivors(&mut self, fault: &ScheduledFault) -> Result<(), Miss> {
-        // A schedule's `last` is the fault under which the other nodes must serve. If this step
-        // plays it, take it without asking the contract. The judge knows if a schedule has gone
-        // beyond the contract.
-        let last =
-            self.journal.schedule.last.clone().filter(|it| {
-                self.load.plan.faults.playlist.is_none() || it.targets == fault.targets
-            });
+        // The other nodes must serve under this fault only if something says so. That may be the
+        // schedule, whose `last` is the fault of `minority-down`. It counts even beyond the
+        // contract, which the verdict allows for. A script from a file may have this step for
+        // another fault, so there the targets must match.
         let (plan, run) = (self.load.plan, self.load.run());
-        let Some(last) = last.or_else(|| plan.promised_survival(fault)) else {
+        let is_this_fault =
+            |last: &LastFault| plan.faults.playlist.is_none() || last.targets == fault.targets;
+        let scheduled = self.journal.schedule.last.clone().filter(is_this_fault);
+        // Otherwise the contract must promise it.
+        let Some(last) = scheduled.or_else(|| plan.promised_survival(fault)) else {
             return Err(Miss::NotApplicable("needs nodes that it can spare"));
         };
 

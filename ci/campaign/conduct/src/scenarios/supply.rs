@@ -1,4 +1,5 @@
-//! Decides the order in which a load gets its scripts.
+//! Decides the order in which a load gets its *scripts*, the lists of steps that its rounds play.
+//! `LoadSupply` has a queue of sources, and takes rounds from the first until that is used up.
 //!
 //! *Make-up* repeats random faults that tested too little. In *minority down*, a few nodes stay
 //! broken while the others must serve. *Last jobs* is only for the workload `jobs`: a fault on the
@@ -47,10 +48,14 @@ pub struct LoadSupply<'a> {
 enum Source<'a> {
     /// One round without faults. `None` once it has been taken.
     Calm(Option<Round>),
+    /// Tribunal's own scenarios.
     Generated(Box<GeneratedScripts>),
+    /// The scenarios of a campaign file.
     Listed(ListedScripts<'a>),
+    /// A schedule: faults with their times, from a file or generated at random.
     Timed(TimedScripts),
     MakeUp(MakeUpScripts),
+    /// The fault that keeps a minority down. `None` once it has been taken, or if there is none.
     MinorityDown(Option<LastFault>),
 }
 
@@ -62,6 +67,8 @@ impl<'a> LoadSupply<'a> {
     pub fn new(stage: &LiveStage<'a>) -> LoadSupply<'a> {
         let (load, planned) = (stage.load, &stage.journal.planned);
         let (faults, has_jobs) = (&load.plan.faults, stage.layout.has_jobs);
+        // A run that generates its faults has random ones, and usually Tribunal's scenarios too.
+        let (generates_faults, generates_scenarios) = (faults.is_drawn(), faults.has_scripts());
         // True if the user's tests may fail under a fault, and must pass again after it.
         let has_suite = load.tests.is_some_and(|it| it.shows_recovery_only());
         // In a paced load, each fault waits until the system works again.
@@ -73,7 +80,7 @@ impl<'a> LoadSupply<'a> {
         }
         sources.push_back(match &faults.playlist {
             Some(playlist) => Source::Listed(ListedScripts::new(playlist, load.plan, load.run())),
-            None if faults.has_scripts() => {
+            None if generates_scenarios => {
                 Source::Generated(Box::new(GeneratedScripts::of_load(stage)))
             }
             None if is_paced => Source::Timed(stage.pace(planned)),
@@ -85,18 +92,18 @@ impl<'a> LoadSupply<'a> {
 
         // With the workload `jobs`, no request may follow the last fault. It could wake up a job
         // queue that has lost its last jobs, and hide the loss.
-        let ends_with_fault = has_jobs && !faults.has_scripts() && !planned.is_empty();
+        let ends_with_fault = has_jobs && !generates_scenarios && !planned.is_empty();
         if is_paced && !ends_with_fault {
             sources.push_back(Source::Calm(Some(calm_round(
                 Duration::ZERO,
                 Timing::RestOfLoad,
             ))));
         }
-        if faults.is_drawn() && !ends_with_fault {
+        if generates_faults && !ends_with_fault {
             sources.push_back(Source::MakeUp(MakeUpScripts::default()));
         }
         sources.push_back(Source::MinorityDown(stage.journal.schedule.last.clone()));
-        if has_jobs && faults.has_scripts() {
+        if has_jobs && generates_scenarios {
             sources.push_back(Source::Generated(Box::new(GeneratedScripts::after_load(
                 stage,
             ))));
@@ -111,8 +118,8 @@ impl<'a> LoadSupply<'a> {
     }
 
     fn take_minority_down(&mut self, stage: &mut LiveStage<'_>, last: LastFault) -> Round {
-        // As the last source, this is the closing phase, and not the repetition of a missed
-        // failover.
+        // If no other source follows, the planned load is over, and this round is a phase of its
+        // own. Otherwise it is an ordinary round, as when a file goes on after a missed failover.
         if self.sources.len() == 1 {
             self.uptime = Some(stage.load.uptime());
             stage.load.run().enter_phase(Phase::MinorityDown);
@@ -124,14 +131,15 @@ impl<'a> LoadSupply<'a> {
 }
 
 fn warm_up(stage: &LiveStage<'_>) -> Round {
-    // Skip the warm-up where it is not needed. Clients have already worked if the run began with a
-    // burst of contention (`pressure` is its length). They have also worked on a system of several
-    // services, to reveal which service connects to which. A schedule begins with a calm of its
-    // own.
+    // Skip the warm-up if clients have already worked. They have in a burst of contention
+    // (`pressure` is its length). Before faults are generated for several services, clients also
+    // work for a moment, to reveal which service connects to which.
     let plan = stage.load.plan;
-    let has_had_clients =
-        !plan.load.pressure.0.is_zero() || stage.layout.is_composed() && plan.faults.is_drawn();
-    if has_had_clients || !plan.faults.has_steps() {
+    let has_had_contention = !plan.load.pressure.0.is_zero();
+    let has_observed_services = stage.layout.is_composed() && plan.faults.is_drawn();
+    // A schedule begins with a time without faults anyway.
+    let follows_schedule = !plan.faults.has_steps();
+    if has_had_contention || has_observed_services || follows_schedule {
         return calm_round(Duration::ZERO, Timing::Now);
     }
     calm_round(WARM_UP, Timing::Now)
@@ -188,9 +196,9 @@ impl<'a> Supply<LiveStage<'a>> for LoadSupply<'a> {
         if let Some(missed) = stage.missed_failovers.get(self.repeated_failovers) {
             self.repeated_failovers += 1;
 
-            // Usually that round is the last: if the other nodes serve this time, the verdict is
-            // unknown anyway. Only the scripts of a file continue, because a later round may still
-            // fail.
+            // Usually that round is the last. If the other nodes do not serve, that is a violation.
+            // If they do, the first miss still makes the verdict unknown. Only the scripts of a
+            // file continue, because a later round may still fail.
             if stage.load.plan.faults.playlist.is_none()
                 || self.repeated_failovers >= MISSED_FAILOVERS_MAX
             {

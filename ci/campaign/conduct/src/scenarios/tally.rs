@@ -1,9 +1,16 @@
-//! Works out the result of each scenario, from the turns (rounds) that it has had at each service.
+//! Works out the result of each scenario for the report: reached, not reached, or not tried. The
+//! input is the result of each *turn*, which is one round of a scenario.
 //!
-//! A round *reaches the goal* of its scenario if all its steps succeed and a fault takes effect. A
-//! scenario counts only for the service that it hit, so each service has its own tally. Without a
-//! `leader` probe, a fault that stalls no write may have hit a follower. Such rounds count as one
-//! failover once every node has had one.
+//! A turn *reaches the goal* of its scenario if all its steps succeed and a fault takes effect.
+//! Otherwise it has a `Miss`. A scenario counts only for the service that it hit, so each service
+//! has its own tally.
+//!
+//! Without a `leader` probe, `failover` hits the nodes in turn, and the leader must be inferred:
+//!
+//! - If no write stalls, the node may have been a follower. Such turns count as one failover once
+//!   every node has had one.
+//! - If no other node takes over, the node must have been the leader, because a system can do
+//!   without a follower. The failover has then failed, whatever the turns at other nodes did.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,10 +38,11 @@ pub struct Turns {
     reached: u64,
     /// The number of nodes that were away without any stall, until every node has had its turn.
     unnoticed: usize,
-    /// The reason of the first miss in a round that must have hit the leader, because no other node
-    /// took over.
+    /// The reason of the first miss in a turn that must have hit the leader.
     miss_at_leader: Option<String>,
+    /// The reason of the first other miss in a turn that should have worked.
     first_miss: Option<String>,
+    /// The reason why the scenario has nothing to hit in this run.
     not_applicable: Option<String>,
     /// An event that the turns are meant to cause but cannot force, such as a client's timeout.
     wanted_evidence: Option<Evidence>,
@@ -98,9 +106,11 @@ impl Turns {
                 // A service that neither clients nor other services call may have ended for good,
                 // as a job does. It need not be crashed.
                 let is_asked = service.has_clients || !service.callers.is_empty();
-                // Only the service with the clients of a workload is sure to have a part in writes.
+                // A crash counts only if it met a write, and a turn that met none records no miss.
+                // That is no fault of a service that may have no part in writes. The service with
+                // the clients of a workload is sure to have one, so it needs a turn that counted.
                 let lacks_writes = service.has_clients && layout.has_workload && self.times() == 0;
-                self.is_missed() && is_asked || lacks_writes
+                (self.is_missed() && is_asked) || lacks_writes
             }
             Some(Essential::Failover) => self.is_missed() && plan.promises_failover_of(service),
             None => false,
@@ -155,7 +165,8 @@ impl ScenarioTally {
     /// time that it needed.
     pub fn find_missed_essentials(&self, plan: &Plan) -> Option<String> {
         // Demand the essentials only of generated scenarios whose time no `--time` has cut.
-        if !plan.faults.has_scripts() || !plan.time.can_grow {
+        let (generates_scenarios, has_open_time) = (plan.faults.has_scripts(), plan.time.can_grow);
+        if !generates_scenarios || !has_open_time {
             return None;
         }
 
@@ -179,44 +190,51 @@ impl ScenarioTally {
     /// a file.
     pub fn into_reports(mut self, plan: &Plan, course: &Course) -> Vec<ScenarioReport> {
         let layout = plan.layout();
-        // A file's scripts are reported under their own names, each name once.
+        // The scenarios of a campaign file are reported under their own names, each name once.
         if let Some(playlist) = &plan.faults.playlist {
             let mut known = BTreeSet::new();
             let names = playlist.scripts.iter().map(|it| &it.name);
             let distinct = names.filter(|name| known.insert(*name));
             return distinct.map(|name| self.report(name, &layout)).collect();
         }
-        // `is_drawn` is true if the run generates its faults itself.
-        if !plan.faults.is_drawn() || plan.faults.kinds.0.is_empty() {
+        let generates_faults = plan.faults.is_drawn();
+        if !generates_faults || plan.faults.kinds.0.is_empty() {
             return Vec::new();
         }
 
-        // Give a reason for each scenario that could not be tried. `attempts` fails if the system
-        // does not fit the scenario. `only_random` is the reason why a run has random faults but no
-        // scripted scenarios.
+        // A soak may give this run little but the walk, and leave the rest to its other runs.
+        // `OnlyRandom::Soak` is the text that says so.
+        let (is_only_walk, left_to_other_runs) = (plan.faults.is_only_walk, OnlyRandom::Soak);
+
+        // Give a reason for each of Tribunal's scenarios (`SCRIPTED`) that could not be tried.
         for scenario in &SCRIPTED {
+            let name = scenario.name;
             match ((scenario.attempts)(&layout), plan.faults.only_random) {
-                (Err(obstacle), _) => self.rule_out(scenario.name, obstacle),
-                (Ok(_), Some(OnlyRandom::ShortTime)) => self.add(scenario.name, Err(Miss::NoTime)),
-                (Ok(_), Some(why)) => self.rule_out(scenario.name, why),
-                (Ok(_), None)
-                    if plan.faults.is_only_walk && !self.0.contains_key(scenario.name) =>
-                {
-                    self.rule_out(scenario.name, OnlyRandom::Soak)
+                // The system does not fit the scenario.
+                (Err(obstacle), _) => self.rule_out(name, obstacle),
+                // The run has random faults and no scenarios, for lack of time or for another
+                // reason.
+                (Ok(_), Some(OnlyRandom::ShortTime)) => self.add(name, Err(Miss::NoTime)),
+                (Ok(_), Some(why)) => self.rule_out(name, why),
+                (Ok(_), None) if is_only_walk && !self.0.contains_key(name) => {
+                    self.rule_out(name, left_to_other_runs)
                 }
                 (Ok(_), None) => {}
             }
         }
-        if plan.faults.is_only_walk {
-            self.rule_out(RANDOM, OnlyRandom::Soak);
+
+        // Among other scenarios, `random` has had turns like them. Alone, it is the whole load.
+        if is_only_walk {
+            self.rule_out(RANDOM, left_to_other_runs);
         } else if !plan.faults.has_scripts() {
             self.add(
                 RANDOM,
                 require_effect(course.faults.iter().any(|it| it.effective)),
             );
         }
+
         // Add the scenario `minority-down`, in which the other nodes must serve while a few stay
-        // broken. `missing` lists what did not work there.
+        // broken. `survivors` is the result of waiting for that, and `missing` what did not work.
         match (plan.minority_fault(), &course.survivors) {
             (Err(obstacle), _) => self.rule_out(MINORITY_DOWN, obstacle),
             (Ok(_), Some(survivors)) if survivors.missing.is_empty() => {
@@ -226,8 +244,8 @@ impl ScenarioTally {
                 self.add(MINORITY_DOWN, Err(Miss::Goal(survivors.missing.join(", "))))
             }
             (Ok(_), None) if course.has_had_all_rounds() => {
-                // The load had all its rounds and never waited for the other nodes, so the fault
-                // must have had no effect.
+                // The load played this round too, but never got from its fault to the wait. So the
+                // fault must have had no effect.
                 self.add(MINORITY_DOWN, require_effect(false))
             }
             (Ok(_), None) => {}
@@ -268,6 +286,8 @@ impl ScenarioTally {
                 Some(position) if layout.is_composed() => {
                     services.push(turns.report(&layout.services[*position].name))
                 }
+                // The system has one service, or this entry is for the whole system, which sorts
+                // first. Either way, the entry stands for the scenario.
                 _ => return turns.report(name),
             }
         }
@@ -299,6 +319,7 @@ mod tests {
 
     use super::*;
 
+    /// The scenario `failover` is the fourth in the list.
     const FAILOVER: &Scenario = &SCRIPTED[3];
 
     #[test]

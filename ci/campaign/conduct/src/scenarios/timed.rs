@@ -5,9 +5,10 @@
 //! At the system's pace, the later faults wait until the system works again. Otherwise a slow
 //! cluster would never serve, and a kill could cure a service that never recovers by itself.
 //!
-//! A schedule with written times is one round, unless it has a gap that is 5 s longer than the
-//! limit for a recovery. Such a gap ends a round if all faults name their nodes, and none waits for
-//! an event. A fault that waits for a role or an event may begin late, within the gap.
+//! With written times, no fault may be late, but the recovery and the check after a round take
+//! time. So the schedule is cut only at a gap that is 5 s longer than the limit for a recovery. A
+//! fault that waits for a leader or an event may begin late, and reach into such a gap. A schedule
+//! with any such fault is therefore not cut at all.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -31,8 +32,9 @@ const CALM_MIN: Duration = Duration::from_millis(60);
 const CHECK_TIME: Duration = Duration::from_secs(5);
 
 pub struct TimedScripts {
-    /// The remaining scripts, each with its time in the schedule, unless its steps have kept their
-    /// own times.
+    /// The remaining scripts. At the system's pace, each has the time of its first fault in the
+    /// schedule, and its steps count from there. With written times, each has `None`, and its steps
+    /// count from the start of the load.
     parts: VecDeque<(Option<Duration>, Script)>,
     /// The time of the last part in the schedule, and the instant at which it really began.
     last_part: Option<(Duration, Instant)>,
@@ -56,6 +58,7 @@ impl TimedScripts {
         }
     }
 
+    /// Plays these ranges of the faults at the system's pace.
     pub fn in_parts(faults: &[ScheduledFault], parts: Vec<Range<usize>>) -> TimedScripts {
         let parts = parts.into_iter().map(|part| {
             let at = faults[part.start].at;
@@ -85,8 +88,8 @@ impl<S> Supply<S> for TimedScripts {
     async fn next_round(&mut self, _: &mut S) -> Option<Round> {
         let (at, script) = self.parts.pop_front()?;
         let Some(at) = at else {
-            // The last round lasts until the planned end of the load, so that clients continue
-            // after its faults.
+            // The faults keep their written times. The last round lasts until the planned end of
+            // the load, so that clients continue after its faults.
             let timing = if self.parts.is_empty() {
                 Timing::RestOfLoad
             } else {
@@ -109,15 +112,18 @@ impl<S> Supply<S> for TimedScripts {
 }
 
 impl LiveStage<'_> {
-    /// Divides faults into the rounds that suit this load.
+    /// Divides faults into rounds that come at the system's pace.
     pub(super) fn pace(&self, faults: &[ScheduledFault]) -> TimedScripts {
         let plan = self.load.plan;
-        // A given schedule whose faults wait for the system gets a new round wherever all faults
-        // are healed. Other faults are split evenly, allowing for the time that one execution of
-        // the user's tests takes.
-        let parts = if !plan.faults.is_drawn() && plan.is_paced() {
+        let is_from_file = !plan.faults.is_drawn();
+        let parts = if is_from_file && plan.is_paced() {
+            // The file may record an earlier run, whose rounds ended wherever all faults were
+            // healed.
             split_at_heals(faults)
         } else {
+            // Make short parts. The user's tests run between rounds, so each part lasts at least as
+            // long as one execution of them. Otherwise faults would get too small a share of the
+            // run.
             let suite_time = self.load.tests.map(|it| it.suite_time());
             split_evenly(faults, suite_time.unwrap_or_default())
         };

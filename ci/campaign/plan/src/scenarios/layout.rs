@@ -1,8 +1,8 @@
-//! Builds the `Layout`: the shape and the contract of a system, as far as scenarios depend on them.
-//! Tribunal's own scenarios generate their steps from it.
+//! Describes a system to the built-in scenarios, such as `failover` and `walk`.
 //!
-//! A *stack* is a system of several services, and an *edge* is the connections from one service to
-//! another.
+//! These scenarios have no fixed steps. They generate steps that fit the system, from a `Layout`:
+//! which services it has, which of them have a leader, and which faults their contracts allow. A
+//! plain cluster counts as one service. An *edge* is the connections from one service to another.
 
 use tribunal_adapter::CrashKinds;
 use tribunal_adapter::stack::{Duty, StackService};
@@ -18,6 +18,7 @@ use crate::system::SystemPlan;
 use crate::types::NetKind;
 
 impl Plan {
+    /// Returns whether the scenario `walk` applies to this system and these faults.
     pub fn can_walk(&self) -> bool {
         let layout = self.layout();
         let mut scenarios = SCRIPTED.iter();
@@ -26,7 +27,7 @@ impl Plan {
     }
 
     pub fn layout(&self) -> Layout {
-        // The edges that the start of the system has shown.
+        // The edges over which connections were seen while the system started.
         let observed = self.observed_edges();
         // Each service, with a plan for a system of only that service.
         let all = self.system.services_alone();
@@ -35,29 +36,37 @@ impl Plan {
             .map(|(service, alone)| service_layout(self, service, alone, &observed));
         let services: Vec<ServiceLayout> = services.collect();
 
-        // `can_contend` needs clients that may ignore their rate (`has_bursts`), and a workload
-        // with keys to race for. `has_switch` is true with the virtual network, which `Auto` means
-        // inside the run's own namespaces.
+        // Contention needs clients that may exceed their rate, and a workload with keys to race
+        // for.
+        let can_exceed_rate = self.faults.has_bursts;
+        // `--net auto` means the virtual network if this process is inside the run's own network
+        // namespace.
+        let has_virtual_network = match self.system.net {
+            NetKind::Switch => true,
+            NetKind::Auto => is_inside(),
+            NetKind::Proxy | NetKind::Router => false,
+        };
+
         Layout {
             edges: find_edges(self, &services),
             services,
             kinds: self.faults.kinds.0.clone(),
             has_workload: !self.load.workload.has_only_tests(),
             has_jobs: self.load.workload.has_jobs(),
-            can_contend: self.faults.has_bursts && self.has_contests(),
+            can_contend: can_exceed_rate && self.has_contests(),
             has_slow_disks: self.system.disk_delay.is_some_and(|it| !it.0.is_zero()),
-            // Treat the timeout as unknown if there is any setting, which may be a longer timer
-            // such as a lease.
+            // Scenarios take this for the nodes' longest timer. `--set` may add a longer one, such
+            // as a lease, so it is unknown then.
             election_timeout: match self.system.election_timeout {
                 Some(time) if self.system.set.is_empty() => Some(time.0),
                 _ => None,
             },
-            has_switch: self.system.net == NetKind::Switch
-                || self.system.net == NetKind::Auto && is_inside(),
+            has_switch: has_virtual_network,
         }
     }
 }
 
+/// Describes one service. `alone` is the plan for a system of only that service.
 fn service_layout(
     plan: &Plan,
     service: &StackService,
@@ -65,7 +74,9 @@ fn service_layout(
     edges: &[ServiceEdge],
 ) -> ServiceLayout {
     let nodes: Vec<Node> = service.nodes().collect();
-    // The limits of the kinds in `by_themselves` count only faults of the same kind.
+    // `budget` has the contract's limit for each kind of fault, as a number of nodes. Usually the
+    // nodes under any fault count against that limit. For the kinds in `by_themselves`, only nodes
+    // under the same kind do. `--beyond-contract` lifts all limits.
     let (budget, by_themselves) = if plan.faults.is_beyond_contract {
         (Budget::default(), Vec::new())
     } else {
@@ -80,18 +91,22 @@ fn service_layout(
         .observed
         .iter()
         .any(|it| it.has_calls_within(service));
-    // In a stack, a service is a cluster only if it has a leader or its nodes talk to each other.
+    // Among several services or containers, the nodes of a service may be independent copies, as of
+    // a web server. They are a cluster only if they have a leader or talk to each other.
     let works_together = !plan.system.info.is_composed() || leader.is_some() || has_own_links;
     let incoming = edges.iter().filter(|edge| edge.callee == service.name);
 
-    // Of the main built-in protocols, only one without a leader is known to keep each key on only
-    // one node.
+    // Two-phase commit keeps each key on only one node. Of the main built-in protocols (Paxos,
+    // Raft, Zab and two-phase commit), it is the one without a leader. For other systems, this is
+    // not known.
+    let is_unreplicated = alone.info.conventions.is_main_protocol && leader.is_none();
+
     ServiceLayout {
         name: service.name.clone(),
         in_stack: service.clone(),
         has_clients: service.duty == Duty::Clients,
         is_cluster: nodes.len() > 1 && works_together,
-        is_unreplicated: alone.info.conventions.is_main_protocol && leader.is_none(),
+        is_unreplicated,
         callers: incoming.map(|edge| edge.caller.clone()).collect(),
         spare_nodes: count_spare_nodes(alone),
         nodes,
@@ -127,7 +142,7 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
 
     let mut edges = Vec::new();
     for (position, service) in services.iter().enumerate() {
-        // `services` holds the caller and then the callee.
+        // The edges that end at this service. An edge's `services` are its caller and its callee.
         for edge in between.iter().filter(|it| it.services[1] == service.name) {
             edges.push(EdgeLayout {
                 service: position,
@@ -136,6 +151,8 @@ fn find_edges(plan: &Plan, services: &[ServiceLayout]) -> Vec<EdgeLayout> {
             });
         }
 
+        // The connections from the clients. A fault on them hits all nodes of the service, so the
+        // contract must allow that.
         let mut kinds = service.kinds.clone();
         kinds.retain(|kind| kind.is_on_clients() && service.allows_on_all(*kind));
         if !kinds.is_empty() {

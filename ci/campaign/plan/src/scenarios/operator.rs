@@ -1,6 +1,15 @@
-//! Checks that a system can have the commands and `start` steps of a scenario, and fills in their
-//! placeholders for a node. A `start` step starts a node that is down, possibly with other
-//! arguments or an empty disk.
+//! Supports the steps of a scenario that do what a human operator would: run a command for a node,
+//! or start a node that is down.
+//!
+//! ```text
+//! run n2 -- mydb-admin --at {address} compact    a command
+//! maintenance defragment n2                      a command from the manifest's [maintenance]
+//! start n3 --empty                               a start with an empty disk
+//! start n1 -- --force-new-cluster                a start with further arguments
+//! ```
+//!
+//! Before the run, `check_command` and `check_start` refuse a step that cannot work on this system.
+//! During the run, `step_command` and `start_arguments` fill in placeholders such as `{address}`.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,6 +33,7 @@ impl Plan {
             .unwrap_or(Path::new("."))
     }
 
+    /// Turns the words after a step's `--` into the command for one node.
     pub fn step_command(&self, words: &[String], node: &NodePlan) -> Result<CommandLine, String> {
         let command = self.find_step_command(words)?;
         let mut environment = BTreeMap::new();
@@ -38,6 +48,7 @@ impl Plan {
         })
     }
 
+    /// Turns the words after the `--` of a `start` step into further arguments for one node.
     pub fn start_arguments(
         &self,
         words: &[String],
@@ -61,8 +72,10 @@ impl Plan {
             .collect()
     }
 
+    /// Finds the program that the first word names, and parses the placeholders in the others. The
+    /// rules are those for a test on the command line, as in `tribunal run SYSTEM -- ./test.sh
+    /// {address}`.
     fn find_step_command(&self, words: &[String]) -> Result<TestCommand, String> {
-        // A step's program and placeholders are resolved like those of a test after `--`.
         typed_test(self.system.info.manifest(), words, self.step_directory())
     }
 
@@ -71,6 +84,7 @@ impl Plan {
         words.iter().map(|it| parse_word(manifest, it)).collect()
     }
 
+    /// Refuses a command whose program, placeholders or name under `[maintenance]` do not exist.
     pub(super) fn check_command(&self, node: Node, step: &CommandStep) -> Result<(), String> {
         let StepProgram::Maintenance(name) = &step.program else {
             return self.check_addresses(node, &self.find_step_command(step.words())?.arguments);
@@ -100,6 +114,7 @@ impl Plan {
         }
     }
 
+    /// Refuses a `start` step that asks for a change which this node cannot have.
     pub(super) fn check_start(
         &self,
         node: Node,
@@ -108,19 +123,23 @@ impl Plan {
     ) -> Result<(), String> {
         let stack = self.system.services();
         let service = stack.service_of(node).and_then(|it| it.own_name());
-        // `is_elsewhere` means that the nodes run on other hosts.
-        let is_foreign = adapter.is_elsewhere() || self.system.info.container_of(service).is_some();
-        // `is_empty` is the flag `--empty`, which starts the node with an empty disk.
-        if is_foreign && (step.is_empty || step.has_other_command()) {
+        let is_remote = adapter.is_elsewhere();
+        let has_fixed_start = is_remote || self.system.info.container_of(service).is_some();
+        let empties_disk = step.is_empty;
+        // The step has `--set`, or further arguments.
+        let changes_command = step.has_other_command();
+        if has_fixed_start && (empties_disk || changes_command) {
             return Err(
                 "a container or a node on another host starts only as it is; change it with `run`"
                     .to_owned(),
             );
         }
-        if !step.has_other_command() {
+        if !changes_command {
             return Ok(());
         }
 
+        // Only a manifest has a command that can be changed. `changes` checks arguments and
+        // settings against it.
         let why = "the nodes of a built-in system all have the same options; put them at the top of the file";
         let changes = adapter.start_changes().ok_or(why)?;
         if !step.arguments.is_empty() {
@@ -133,13 +152,14 @@ impl Plan {
         changes.check_settings(node, &step.settings.iter().cloned().collect())
     }
 
-    /// Refuses placeholders for services or nodes that do not exist. An empty address would look
-    /// like a violation.
+    /// Refuses placeholders for services or nodes that do not exist, such as `{address@dv}` or
+    /// `{n7}`. The command would get an empty address and fail, which would look like a violation.
     fn check_addresses(&self, node: Node, words: &[Template]) -> Result<(), String> {
         let stack = self.system.services();
         let mut names = words.iter().flat_map(Template::services);
-        // A plain cluster has one service without a name of its own, which no placeholder can name.
-        // The error also covers a mistyped name from a step such as `NAME = any`.
+        // The name after `@` must be that of a `[service.NAME]`, for which `own_name` is `Some`. A
+        // scenario can also put a node's name there, after a step such as `old = any`. So the error
+        // mentions both.
         if let Some(name) =
             names.find(|name| stack.service(name).and_then(|it| it.own_name()).is_none())
         {

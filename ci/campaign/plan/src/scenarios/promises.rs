@@ -1,5 +1,12 @@
-//! Finds the first step of a script that goes beyond the contract, and the line of the campaign
-//! file that would allow it.
+//! Compares the user's scenarios with the system's contract. A violation under faults that the
+//! system does not claim to survive would prove nothing.
+//!
+//! - Before a run, `check_promises` refuses the first step that goes beyond the contract. The error
+//!   shows the line of the campaign file that would allow the step.
+//! - After a run, `has_unpromised_damage` tells whether damaged disks excuse a violation.
+//!
+//! A `Script` is the steps of one scenario, and a plan's `playlist` has all its scripts. An
+//! `Outline` is a dry run of a script: its faults and starts, each with the position of its step.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,12 +26,13 @@ use crate::wider_contract::WiderContract;
 struct DiskLoss {
     position: usize,
     node: Node,
+    /// True if the node loses all its files, and false if some are damaged.
     is_whole: bool,
 }
 
 impl Plan {
-    /// Refuses a script whose faults the contract does not allow. `outline` lists the faults and
-    /// starts of its steps, with made-up times.
+    /// Refuses a script whose faults the contract does not allow. The times in `outline` are made
+    /// up, but its faults overlap wherever they can overlap in a round.
     pub(super) fn check_promises(
         &self,
         script: &Script,
@@ -32,8 +40,9 @@ impl Plan {
     ) -> Result<(), WrongStep> {
         let mut faults = Vec::new();
         for (position, fault) in &outline.faults {
-            // Ignore the trigger point of a step without `--at`. Later steps wait for such a step,
-            // so its fault cannot overlap theirs.
+            // A fault that waits for a trigger point (`after`) can come late, and so could overlap
+            // later faults. That is only true of a step with `--at`, which runs in the background.
+            // The later steps wait for any other step, so ignore its trigger point.
             let step = &script.steps[*position];
             let after = fault.after.filter(|_| step.is_timed());
             faults.push(ScheduledFault {
@@ -64,15 +73,16 @@ impl Plan {
             .services_alone()
             .iter()
             .find_map(|(service, alone)| {
-                let own = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
-                let index = *alone.find_exceeding(&own).last()?;
-                let fault = &own[index];
+                let in_service = Vec::from_iter(faults.iter().filter_map(|it| it.within(service)));
+                let index = *alone.find_exceeding(&in_service).last()?;
+                let fault = &in_service[index];
                 let mut promise = alone.describe_promise(fault.fault);
 
                 let (budget, nodes) = (alone.fault_budget(), service.count.into());
-                // Count again, with only the faults of this kind, as a limit marked `by-itself`
-                // would. If the fault fits then, other kinds have used up the limit.
-                let exceeded_by_itself = budget.exceeded_apart(&own, nodes, &[fault.fault]);
+                // A limit such as "one node may be killed" usually counts the nodes under all
+                // faults, so a paused node uses it up. The contract can mark it `by-itself`, and
+                // then only the same kind counts. Mention that if it would allow the fault.
+                let exceeded_by_itself = budget.exceeded_apart(&in_service, nodes, &[fault.fault]);
                 if !exceeded_by_itself.contains(&index) {
                     promise +=
                         ", and nodes under other faults count too, unless the limit is `by-itself`";
@@ -84,6 +94,7 @@ impl Plan {
     /// Refuses a script that damages or empties more disks than the contract allows. Skips random
     /// faults, whose damage was limited when they were generated.
     fn check_disks(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
+        // The script records random faults of an earlier run.
         if script.has_drawn_nodes {
             return Ok(());
         }
@@ -108,6 +119,8 @@ impl Plan {
         self.check_losses(&losses)
     }
 
+    /// Refuses the first loss that a service's contract excludes: a whole disk without
+    /// `loses-disks`, or more nodes than `damaged-nodes`.
     fn check_losses(&self, losses: &[DiskLoss]) -> Result<(), WrongStep> {
         for (service, alone) in &self.system.services_alone() {
             let (name, contract) = (alone.name(), &alone.info.contract);
@@ -145,9 +158,14 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns whether the plan's scripts go beyond the contract with the disks: in one round, or
-    /// in all rounds that have led to these faults. A wiped node catches up within its round, but
-    /// other damage may stay unnoticed.
+    /// Returns whether a finished run has damaged more disks than the contract allows, which
+    /// excuses a violation. `played` has the faults that it injected in all its rounds. There are
+    /// two ways:
+    ///
+    /// 1. One script is too much by itself, and `--beyond-contract` let it run.
+    /// 2. Each round keeps to the contract, but their damage adds up: one damages a file of n1, and
+    ///    the next a file of n2. Damage may stay unnoticed, and so outlast its round. A wiped disk
+    ///    does not add up, because its node catches up within the round.
     pub fn has_unpromised_damage(&self, played: &[ScheduledFault]) -> bool {
         let Some(playlist) = &self.faults.playlist else {
             return false;
@@ -170,6 +188,7 @@ impl Plan {
     }
 }
 
+/// Returns a loss for each target of a `damage` fault, and none for other faults.
 fn losses_of(position: usize, fault: &ScheduledFault) -> Vec<DiskLoss> {
     let nodes = match &fault.targets {
         _ if fault.fault != FaultKind::Damage => return Vec::new(),

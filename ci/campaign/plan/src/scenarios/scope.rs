@@ -1,5 +1,9 @@
-//! Decides which runs play none of Tribunal's scripted scenarios. Such a run has only random
-//! faults, and then a last fault that keeps a minority of the nodes down.
+//! Decides whether a run plays the built-in scenarios that have steps, such as `failover` and
+//! `walk`.
+//!
+//! Most runs do. The others have only random faults, and then a last fault that keeps a minority of
+//! the nodes down. `OnlyRandom` is the reason, which the report gives for each scenario that it
+//! lists as not tried.
 
 use std::fmt;
 use std::time::Duration;
@@ -18,21 +22,24 @@ use crate::load::has_template;
 /// kinds of fault would have no turn.
 const TIME_MIN: Duration = Duration::from_secs(10);
 
-/// The reason why a run has no scripts.
+/// The reason why a run has only random faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnlyRandom {
-    /// The user has chosen targets, shapes, strengths or a pace.
+    /// The user has shaped the random faults, with a flag such as `--targets` or
+    /// `--fault-interval`.
     ShapedFaults,
-    /// Failure detectors, Maelstrom's nodes and Antithesis's templates expect faults at a steady pace.
+    /// The clients or tests expect faults at regular times; see `expects_steady_pace`.
     SteadyPace,
     /// No scenario uses any of the run's kinds of fault.
     OtherKinds,
+    /// The load is shorter than `TIME_MIN`.
     ShortTime,
-    /// Other runs of the soak have the scripts.
+    /// The run is part of a soak, whose other runs play the scenarios.
     Soak,
 }
 
 impl OnlyRandom {
+    /// Returns the first reason that applies, or `None` if the run plays the scenarios.
     pub(crate) fn find(
         options: &UserOptions,
         workload: &WorkloadInfo,
@@ -54,18 +61,28 @@ impl OnlyRandom {
     }
 }
 
+/// Returns whether faults must follow the clock. Scenarios do not: they wait for events, and pause
+/// after each round until the system has recovered. `test` is the command after `--`. There are
+/// three cases:
+///
+/// - The workload for failure detectors has its own times for faults. Each fault must last until
+///   the detector must have noticed it.
+/// - Nodes that were written for Maelstrom are tested as it would test them, with an unvarying
+///   load.
+/// - The tests are a *template*: a folder of commands that were written for the testing service
+///   Antithesis and its random faults.
 pub(crate) fn expects_steady_pace(
     info: &SystemInfo,
     workload: &WorkloadInfo,
     test: &[String],
 ) -> bool {
-    // A workload with its own pace of faults is that of failure detectors. Maelstrom's nodes have a
-    // fixed load, and a template is Antithesis's folder of tests.
-    workload.defaults.faults.is_some()
-        || info.conventions.has_fixed_load
-        || has_template(info, test)
+    let has_own_fault_times = workload.defaults.faults.is_some();
+    let is_for_maelstrom = info.conventions.has_fixed_load;
+    has_own_fault_times || is_for_maelstrom || has_template(info, test)
 }
 
+/// The words in brackets in a note such as `not tried: failover (leave out --faults)`. They give
+/// the remedy if the user has one, and otherwise the reason.
 impl fmt::Display for OnlyRandom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

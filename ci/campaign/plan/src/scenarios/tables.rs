@@ -1,5 +1,18 @@
 //! Reads and writes the tables `[[scenario]]` of a campaign file. Each table becomes a `Script`,
 //! and all of them together are a `Playlist`.
+//!
+//! ```text
+//! [[scenario]]
+//! name = "lose-leader"
+//! rounds = 2
+//! steps = ["kill leader", "await failover"]
+//! ```
+//!
+//! A round *counts* if its waits and commands succeeded and its faults took effect. Other rounds
+//! are repeated, so `rounds = 2` may take more than two.
+//!
+//! Users write such tables, and so does every run, to record what it played. Files with `version =
+//! 1` are from older releases, and keep the meaning that they had then.
 
 use std::num::NonZero;
 use std::path::Path;
@@ -31,6 +44,8 @@ pub struct ScenarioTable {
     /// default is `false`.
     #[serde(default)]
     optional: bool,
+    // Some queues overlook their last jobs until another request comes. A check would send such a
+    // request, and so hide the bug.
     /// `true` skips the checks after its rounds, because a request could wake up a queue that has
     /// lost its last jobs. It is only for the workload `jobs`.
     quiet: Option<bool>,
@@ -64,6 +79,7 @@ pub fn find_idle_key(options: &UserOptions) -> Option<(&'static str, &'static st
     has_other_faults.then_some(("scenario", why))
 }
 
+/// Parses the scenarios of a campaign file for this system. `None` if the file has none.
 pub fn read_playlist(
     options: &UserOptions,
     workload: &WorkloadInfo,
@@ -91,7 +107,6 @@ pub fn read_playlist(
             ));
         }
 
-        // A file with `version = 1` keeps the older meanings of a few words.
         let script = table.parse(workload, system, options.is_first_version());
         let mut script = script.map_err(|wrong| refusal(file, index, &table.name, wrong))?;
         script.down = table
@@ -165,7 +180,7 @@ impl ScenarioTable {
             name: self.name.clone(),
             rounds: self.rounds.map_or(1, NonZero::get),
             is_optional: self.optional,
-            // In the first version of the file, a scenario's name implied these two keys.
+            // In version 1, a scenario's name implied the keys `quiet` and `drawn`.
             is_quiet: workload.has_jobs()
                 && self
                     .quiet
@@ -180,21 +195,23 @@ impl ScenarioTable {
     }
 }
 
-/// Parses a step. A manifest can define commands under `[maintenance]`, such as `defrag`, and the
-/// name of one is a step too. That holds only if the word is free: it begins no other step, and
-/// names no fault. The fault `compact` is only for built-in systems, so that name is free.
+/// Parses a step. If the manifest has a command `defrag` under `[maintenance]`, then `defrag n1` is
+/// short for `maintenance defrag n1`. Any other meaning of the first word takes precedence.
 fn parse_step(text: &str, system: &SystemPlan) -> Result<Step, String> {
     let first = text.split_whitespace().next().unwrap_or_default();
     let mut names = system.info.services().flat_map(|it| it.maintenance.keys());
     let step = text.parse::<Step>();
-    // In a step such as `defrag = any`, the first word is a new name for nodes.
-    let is_free = match (&step, parse_kind(first)) {
-        (Ok(Step::Name(_)), _) => false,
-        (_, Ok(kind)) => kind == FaultKind::Compact,
-        (step, Err(_)) => step.is_err(),
+    let has_other_meaning = match (&step, parse_kind(first)) {
+        // As in `defrag = any`, the word is a new name for nodes.
+        (Ok(Step::Name(_)), _) => true,
+        // The word is a kind of fault. Only built-in systems have the fault `compact`, so a
+        // manifest may use that name.
+        (_, Ok(kind)) => kind != FaultKind::Compact,
+        // The word may begin another step, as `sleep` does.
+        (step, Err(_)) => step.is_ok(),
     };
 
-    if is_free && names.any(|name| name.0 == first) {
+    if !has_other_meaning && names.any(|name| name.0 == first) {
         return format!("maintenance {text}").parse();
     }
     step
@@ -209,10 +226,12 @@ fn weaken_failover(step: &mut Step) {
     }
 }
 
+/// Returns whether a scenario in a file of version 1 records random faults.
 fn was_drawn(name: &str, is_optional: bool) -> bool {
     is_optional && [RANDOM, MINORITY_DOWN].contains(&name)
 }
 
+/// Returns a script as a `[[scenario]]` table, without the keys that have their defaults.
 pub fn write(script: &Script) -> String {
     let name = toml::Value::from(&*script.name);
     let mut text = format!("\n[[scenario]]\nname = {name}\n");
@@ -279,7 +298,9 @@ mod tests {
 
     use super::*;
 
-    const LIKE_SAVED: &str = "bursts = true\ncheck-memory = '1GiB'\nfailed = '1 of 2'\n";
+    /// Keys that are typical of a file that Tribunal has saved. They must not make it count as
+    /// version 1.
+    const KEYS_OF_SAVED_FILE: &str = "bursts = true\ncheck-memory = '1GiB'\nfailed = '1 of 2'\n";
     const SCRIPTS: &str = "scenario = [
         { name = 'random', optional = true, steps = ['kill n1', 'await failover'] },
         { name = 'last-jobs', optional = true, steps = ['kill n1'] },
@@ -319,7 +340,11 @@ mod tests {
 
     #[test]
     fn only_the_version_gives_names_and_failovers_their_old_meaning() {
-        for (head, is_old) in [("version = 1\n", true), (LIKE_SAVED, false), ("", false)] {
+        for (head, is_old) in [
+            ("version = 1\n", true),
+            (KEYS_OF_SAVED_FILE, false),
+            ("", false),
+        ] {
             let scripts = read(&format!("{head}{SCRIPTS}"));
             let is_weak = scripts[0].steps[1].to_string() == "await service";
             assert_eq!(
@@ -333,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn the_record_of_a_run_without_a_version_has_the_first_and_a_later_one_is_refused() {
+    fn a_saved_file_defaults_to_version_1_and_version_3_is_refused() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("campaign.toml");
         std::fs::write(&file, format!("system = 'raft'\n{SCRIPTS}")).unwrap();
@@ -343,6 +368,7 @@ mod tests {
                 .is_first_version()
         );
         assert!(!UserOptions::read(&file).unwrap().is_first_version());
+        // With a history next to it, `read` also takes the file for one that an old run has saved.
         std::fs::write(folder.path().join("history.jsonl"), "").unwrap();
         assert!(UserOptions::read(&file).unwrap().is_first_version());
 

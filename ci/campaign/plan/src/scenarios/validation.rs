@@ -1,7 +1,10 @@
-//! Refuses a step that this system cannot take, or that its contract excludes.
+//! Checks the user's scenarios before a run starts. Refuses a step that this system cannot take, or
+//! that its contract excludes, and points to its line in the campaign file.
 //!
-//! A *script* is the steps of one `[[scenario]]`. Its `Outline` lists what those steps need, such
-//! as faults, leaders and commands, each with the position of its step.
+//! A `Script` is the steps of one `[[scenario]]`, and a `Playlist` is all of them. The checks work
+//! on a script's `Outline`, which is a dry run without a cluster. The outline lists what the steps
+//! need, such as faults, leaders and commands, each with the position of its step. Its nodes and
+//! times are made up, but its faults overlap wherever they can overlap in a real round.
 
 use tribunal_adapter::System;
 use tribunal_nemesis::schedule::{LastFault, Schedule, ScheduledFault, TriggerEvent};
@@ -81,12 +84,13 @@ impl Plan {
         Ok(())
     }
 
+    /// Makes the checks that need only the plan, and returns the script's outline.
     pub(crate) fn check_script(&self, script: &Script) -> Result<Outline, WrongStep> {
         let outline = Outline::of(script, self.system.nodes)?;
         check_all(&outline.leaders, |node| self.require_leader(*node))?;
         check_all(&outline.asked_nodes, |node| self.require_clients(*node))?;
         check_all(&outline.faults, |fault| self.check_fault(fault))?;
-        // `survived` has the faults under which a step expects all other nodes to serve.
+        // `survived` has the faults under which `await survivors` expects all other nodes to serve.
         check_all(&outline.survived, |fault| self.require_promise(fault))?;
         check_all(&outline.logs, |_| self.require_local_logs())?;
         self.require_one_removal(script, &outline)?;
@@ -115,8 +119,8 @@ impl Plan {
 
     /// Returns whether the workload has keys that clients can contend for.
     pub(super) fn has_contests(&self) -> bool {
-        // The generator of a user's workload is a program, which must not be started just for this
-        // question.
+        // A user's workload gets its operations from a separate program, which must not be started
+        // just for this question.
         if self.load.workload.has_own_operations() {
             return false;
         }
@@ -134,10 +138,12 @@ impl Plan {
         Ok(())
     }
 
-    /// Refuses overlapping removals of members. The commands of a manifest add a member only to a
-    /// cluster that has all the others.
+    /// Refuses a `membership` fault, which removes a member until its heal, while the previous one
+    /// still lasts. The commands of a manifest can add a member back only to a cluster that has all
+    /// the others.
     fn require_one_removal(&self, script: &Script, outline: &Outline) -> Result<(), WrongStep> {
-        // Only steps without `--at` are compared.
+        // Steps without `--at` follow each other, so the outline's times show their real order. A
+        // step with `--at` runs in the background, and is not compared.
         let mut removals = Vec::from_iter(&outline.faults);
         removals.retain(|(position, it)| {
             it.fault == FaultKind::Membership && !script.steps[*position].is_timed()
@@ -208,25 +214,28 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns this fault as the `last` of a schedule, if the other nodes must serve under it. That
-    /// is the fault that keeps a few nodes broken at the end of a run.
+    /// Returns `Some` if the contract promises that the other nodes serve during this fault, and
+    /// the run can check that. The scenario `minority-down` tests the same promise at the end of a
+    /// run. So the result has the type of its fault, a `LastFault`, which is only a kind and its
+    /// targets.
     pub fn promised_survival(&self, fault: &ScheduledFault) -> Option<LastFault> {
         let last = LastFault {
             fault: fault.fault,
             targets: fault.targets.clone(),
         };
-        // Only the default kinds (kill, pause and partition) take a node away completely. A cut of
-        // some links, or in only one of the two directions (`ways`), leaves its node in the
-        // cluster.
-        let is_clean = FaultKind::DEFAULT.contains(&fault.fault)
+        // The promise is about nodes that are gone completely. Only a kill, a pause or a partition
+        // does that. A partition must have two separate sides, unlike a ring or a bridge, and cut
+        // both directions.
+        let removes_nodes = FaultKind::DEFAULT.contains(&fault.fault)
             && fault.shape.is_none_or(|it| it.has_sides())
             && fault.cut.is_none_or(|it| it.ways() == (true, true));
 
         let is_promised = !last.nodes().is_empty() && self.system.must_serve(&last);
-        (is_clean && is_promised && self.check_survivors_are_judged().is_ok()).then_some(last)
+        (removes_nodes && is_promised && self.require_checkable_survival().is_ok()).then_some(last)
     }
 }
 
+/// Checks each entry of a list in an `Outline`, and blames the first error on that entry's step.
 fn check_all<T>(
     needs: &[(usize, T)],
     check: impl Fn(&T) -> anyhow::Result<()>,

@@ -1,6 +1,19 @@
-//! The record of one node's responses to one kind of operation. The parent module keeps these for
-//! its rule: without a fault, each kind must work again within a limit. Requests are identified by
-//! their numbers. A *stretch* is a time in which the system must serve.
+//! An `Account` tracks one node's responses to one kind of operation, such as writes at n2. The
+//! parent module uses it to check that operations work again in each *stretch*, a time without
+//! faults.
+//!
+//! An account has a `Baseline`, which shows how the node behaved before the first fault. It also
+//! has two `Streak`s of failing requests. They differ in what counts as a success, which ends the
+//! streak:
+//!
+//! | response | `unserved` | `unanswered` |
+//! |---|---|---|
+//! | `Served` | success | success |
+//! | `Declined`, as a `cas` that found another value | ignored | success |
+//! | `Refused`, with an error | failure | success |
+//! | `Missing`, as after a timeout | failure | failure |
+//!
+//! Requests are numbered in the order in which they are sent.
 
 use std::iter::Sum;
 use std::time::Duration;
@@ -12,9 +25,10 @@ use crate::uptime::Span;
 /// failure.
 const BASELINE_RESPONSES: u64 = 50;
 
-/// A node is reliable if it refuses at most one in this many requests. A sharded system refuses
-/// more: even if three of four nodes have each key, a quarter of the requests go to a node without
-/// it.
+/// A node is *reliable* if it refuses at most one in this many requests. It must then serve again
+/// after a fault, while any other node only has to respond. The nodes of a sharded system must not
+/// count as reliable, and they do not: even if three of four nodes have each key, a quarter of the
+/// requests go to a node without it.
 const REFUSALS_DIVISOR: u64 = 5;
 
 #[derive(Default)]
@@ -22,7 +36,6 @@ pub struct Account {
     pub baseline: Baseline,
     pub requests_before_faults: u64,
     pub last_request: Duration,
-    /// The requests since the last success, and the requests since the last response of any sort.
     pub unserved: Streak,
     pub unanswered: Streak,
 }
@@ -34,9 +47,12 @@ pub struct Baseline {
     refusals: u64,
 }
 
-/// Requests in a row, within one stretch, of which none has succeeded.
+/// The latest requests in a row of which none has succeeded. A streak begins again after a success,
+/// with each stretch, and after `idle_max` without any request. Failures with such a pause between
+/// them do not show one long outage.
 #[derive(Default)]
 pub struct Streak {
+    /// The lowest number of a request in this streak. Failures of earlier requests are ignored.
     first_request: u64,
     /// The span from the first request until the last request or response.
     time: Option<Span>,
@@ -45,8 +61,8 @@ pub struct Streak {
     pub requests: u64,
     pub refusals: u64,
     pub last_error: String,
-    /// The number of the latest request that succeeded, and the failures since then. Both outlast a
-    /// stretch.
+    /// The number of the latest request that succeeded, and the failures since then. Only these two
+    /// fields are kept when the streak begins again.
     pub last_success: Option<u64>,
     pub failures: u64,
 }
@@ -72,6 +88,8 @@ impl Account {
         self.unanswered.add_request(number, at, idle_max);
     }
 
+    /// Records the response to the request `number`. `next_request` is the first number that is not
+    /// yet used.
     pub fn add_response(
         &mut self,
         number: u64,
@@ -85,19 +103,18 @@ impl Account {
                 self.unanswered.add_success(number, next_request);
             }
             Response::Declined => {
-                // A healthy system declines some operations, such as a `cas` that expects another
-                // value. That is a response, and neither a success nor a failure.
                 self.unserved.withdraw(number, at);
                 self.unanswered.add_success(number, next_request);
             }
             Response::Refused(error) => {
-                // A refusal fails to serve the client, but it is a response.
-                self.unserved.add_failure(number, error, true, at);
+                let is_refusal = true;
+                self.unserved.add_failure(number, error, is_refusal, at);
                 self.unanswered.add_success(number, next_request);
             }
             Response::Missing(error) => {
-                self.unserved.add_failure(number, error, false, at);
-                self.unanswered.add_failure(number, error, false, at);
+                let is_refusal = false;
+                self.unserved.add_failure(number, error, is_refusal, at);
+                self.unanswered.add_failure(number, error, is_refusal, at);
             }
         }
     }
@@ -141,9 +158,12 @@ impl Sum for Baseline {
 }
 
 impl Streak {
-    /// Returns the span in which all these streaks have been failing, from the latest start until
-    /// the latest failure of any. A streak has had no success since its own last failure, so it
-    /// still counts then. `None` if one of them is not failing, or gets no more requests.
+    /// Returns the span in which all these streaks have been failing. `None` if one of them is
+    /// empty or idle.
+    ///
+    /// The span runs from the latest start to the latest end. With failures at n1 from 1 s to 5 s,
+    /// and at n2 from 2 s to 6 s, it is 2 s to 6 s. The node n1 still counts as failing at 6 s,
+    /// because it has had no success since.
     pub fn common_time(streaks: &[&Streak], now: Duration, idle_max: Duration) -> Option<Span> {
         let times = streaks.iter().map(|it| it.time_until(now, idle_max));
         let times: Vec<Span> = times.collect::<Option<_>>()?;
@@ -184,6 +204,8 @@ impl Streak {
         self.requests += 1;
     }
 
+    /// Ends the streak. The requests that are still open were sent before this success was seen, so
+    /// their failures will not count. The new streak begins with `next_request`.
     fn add_success(&mut self, number: u64, next_request: u64) {
         self.last_success = self.last_success.max(Some(number));
         self.failures = 0;
@@ -212,7 +234,8 @@ impl Streak {
         self.failures += 1;
         self.refusals += u64::from(is_refusal);
 
-        // A probe that was given up has no error text.
+        // The text is empty if the harness itself stopped waiting for the response. Keep the
+        // earlier error then.
         if !error.is_empty() {
             error.clone_into(&mut self.last_error);
         }

@@ -1,6 +1,12 @@
-//! The demands of the rule for recovery: without a fault, each kind of operation must work again
-//! within the recovery limit. A *debt* is a kind of operation that must work, at one node or at any
-//! node. A *lapse* is a debt that stayed unpaid for longer than the limit.
+//! The demands of a run's liveness check: while no fault is in place, each kind of operation must
+//! work again within the recovery limit.
+//!
+//! A `Debt` is one demand, such as "n2 must serve writes" or "some node must serve reads", with the
+//! failures that speak against it. A success *pays* it. A debt whose requests keep failing for the
+//! whole limit becomes a `Lapse`, which is a violation.
+//!
+//! A healthy system fails some requests too. So this file also decides when failures are too many
+//! for bad luck.
 
 use std::fmt;
 use std::time::Duration;
@@ -18,8 +24,9 @@ const FAILURES_MIN: u64 = 3;
 /// requests, such as transactions that conflict, but a night of runs does not reach this.
 const CHANCE_MAX: f64 = 1e-6;
 
-/// The probability below which failures in a row are worth a wait. It is far higher than
-/// `CHANCE_MAX`, because a needless wait lasts only until the next success.
+/// The probability below which failures in a row are suspicious. After a heal, the run then waits
+/// for a success before it injects the next fault, even if the operation is rare. This is far
+/// higher than `CHANCE_MAX`, because a needless wait lasts only until the next success.
 const SUSPICIOUS_CHANCE: f64 = 0.01;
 
 /// A kind of operation. The broadest kinds sort first.
@@ -36,14 +43,15 @@ pub struct Debt {
     pub kind: OperationKind,
     /// The node that must serve, or `None` if any node will do.
     pub node: Option<Node>,
+    /// The span in which its requests have been failing. `None` if they are not.
     pub(super) failing: Option<Span>,
-    /// The number of the latest request that has succeeded.
+    /// The latest request that has succeeded. Requests are numbered in the order in which they are
+    /// sent.
     pub(super) last_paid: Option<u64>,
-    /// The numbers of refused and of unanswered requests since the latest success, within the
-    /// current stretch without faults.
+    /// The numbers of refused and of unanswered requests since the latest success or heal.
     refused: u64,
     unanswered: u64,
-    /// The number of failures since the latest success, across all stretches.
+    /// The number of failures since the latest success, even if there have been faults in between.
     failures: u64,
     last_error: String,
     /// The successes and refusals of this kind before the first fault, at all nodes.
@@ -57,7 +65,8 @@ pub struct Lapse {
     pub node: Option<Node>,
     pub time: Span,
     pub last_error: String,
-    /// True if no node served even a probe.
+    /// True if no node served even the simplest request, the workload's *probe*. That is usually a
+    /// read.
     pub is_total: bool,
     /// True if most requests got no response, rather than an error.
     pub has_hung: bool,
@@ -82,8 +91,8 @@ impl OperationKind {
 }
 
 impl Debt {
-    /// Builds a debt from one streak for each node that could pay it. A *streak* is a node's
-    /// requests since its last success.
+    /// Builds a debt from one `Streak` for each node that could pay it. A streak has that node's
+    /// latest failing requests.
     pub(super) fn new(
         kind: OperationKind,
         node: Option<Node>,
@@ -114,15 +123,18 @@ impl Debt {
         self.failing.as_ref().map_or(Duration::ZERO, length)
     }
 
+    /// Returns whether a success at this node would pay the debt.
     pub fn is_of(&self, node: Node) -> bool {
-        self.node.is_none_or(|own| own == node)
+        self.node.is_none_or(|debtor| debtor == node)
     }
 
-    /// Returns whether the failures are too many to be bad luck.
+    /// Returns whether the failures are too many to be bad luck, and so can be a violation.
     pub fn is_beyond_chance(&self) -> bool {
         self.unanswered >= FAILURES_MIN || self.chance_of(self.refused) <= CHANCE_MAX
     }
 
+    /// Returns whether the failures are unlikely enough for a wait, though perhaps not for a
+    /// violation.
     pub(super) fn is_suspicious(&self) -> bool {
         self.chance_of(self.failures) <= SUSPICIOUS_CHANCE
     }
@@ -133,9 +145,11 @@ impl Debt {
     }
 
     pub(super) fn into_lapse(self, probe: &OperationKind, is_under_fault: bool) -> Option<Lapse> {
+        // A debt without a node fails only if all nodes do.
+        let has_failed_everywhere = self.node.is_none();
         Some(Lapse {
             time: self.failing?,
-            is_total: self.node.is_none() && self.kind == *probe,
+            is_total: has_failed_everywhere && self.kind == *probe,
             has_hung: self.unanswered > self.refused,
             was_reliable: self.baseline.is_reliable(),
             is_under_fault,
