@@ -1,7 +1,9 @@
 //! The options and results of a search that [`crate::CheckOptions`] and [`Report`] lack.
 //!
-//! Most of them serve *generated searches*, which a check builds by itself. It adds *features* to a
-//! small search: kinds of events, such as crashes, or settings.
+//! Most of them serve the *generator*, which invents searches for a default check. It starts from a
+//! small search, and adds one *feature* at a time: a kind of event, such as a crash, or a setting.
+//! All its searches share a total number of states. So it limits each search with `SearchExtras`,
+//! and chooses the next ones by the cost and the coverage in the `SearchOutcome`.
 
 use std::collections::BTreeSet;
 
@@ -12,30 +14,30 @@ use crate::results::report::Report;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct SearchExtras {
-    /// True if recovery properties are left out, unless the options name one. Such a property
-    /// demands that the cluster can reach a good state once faults stop, which takes a *recovery
-    /// search* from each state.
+    /// True if liveness properties are left out, unless the options name one. They are slow: from
+    /// each state, a further small search must find a path to a good state without faults.
     pub skips_liveness: bool,
-    /// The number of states after which the search stops, including the states of costly recovery
-    /// searches. With one thread, the search always visits the same states.
+    /// The number of states after which the search stops. The searches of liveness properties count
+    /// too if they are large. With one thread, the search always visits the same states.
     pub states_max: Option<u64>,
     /// The number of states after which the search restarts with symmetry, if some nodes are
     /// interchangeable. `None` means a default at which the restart usually pays.
     pub states_before_symmetry: Option<u64>,
-    /// True if the search is only a trial of an unlimited bound on some event. A trial gives up at
-    /// the first sign of infinitely many states.
+    /// True if the generator tries any number of duplicates or crashes in place of a finite bound.
+    /// That proves more, and is often smaller, but may never end. So a trial gives up at the first
+    /// sign of infinitely many states.
     pub(crate) is_trial: bool,
-    /// True if costly steps count towards `states_max` too.
+    /// True if [`SearchOutcome::surcharge`] is measured, and counts towards `states_max` too.
     pub(crate) has_surcharge: bool,
-    /// The features whose occurrences the search records.
+    /// The features whose occurrences the search records in [`SearchOutcome::meetings`].
     pub(crate) watched: Vec<WatchedFeature>,
+    /// True after [`SearchExtras::free_states`].
     pub(crate) frees_states: bool,
 }
 
 impl SearchExtras {
-    /// Frees the interned components of all states, such as nodes and messages, after the search. A
-    /// search with one thread does that anyway. With more threads, the components otherwise stay
-    /// until the process ends.
+    /// Frees the nodes and messages that the states share, after the search. A search with one
+    /// thread does that anyway. With more threads, they otherwise stay until the process ends.
     ///
     /// # Safety
     ///
@@ -51,7 +53,8 @@ pub(crate) struct WatchedFeature {
     pub(crate) name: String,
     /// The feature's bit in the sets of [`SearchOutcome::meetings`].
     pub(crate) bit: u64,
-    /// The events that must have happened since the start of the search, and how often.
+    /// The events that must have happened on a path before the feature counts as occurring, and how
+    /// often.
     pub(crate) events: Vec<(Limit, u8)>,
 }
 
@@ -66,19 +69,22 @@ pub struct SearchOutcome {
     /// True if the search was stopped for its size or its depth, rather than by time, memory or a
     /// user.
     pub is_too_large: bool,
-    /// The combinations of events that really happened, as one set of bounds for each maximal path.
-    /// For example, bounds with two crashes and one write mean that some path had all three. Empty
-    /// for a model without a cluster.
+    /// The combinations of events that really happened, as one set of bounds for each path that no
+    /// other path exceeds in all kinds of events. For example, bounds with two crashes and one
+    /// write mean that some path had all three. Empty for a model without a cluster.
     pub reached: Vec<Bounds>,
-    /// A property that a generated search has violated only after dozens of duplicates or crashes,
-    /// as when a counter overflows. Such a path comes from the unlimited bound that the generator
-    /// tried, so the search counts as too large instead.
+    /// A property that a trial of any number of duplicates or crashes has violated only after
+    /// dozens of them, as when a counter overflows. That says nothing about the protocol, so the
+    /// search counts as too large instead.
     pub dismissed: Option<&'static str>,
-    /// The extra states that costly steps are charged against the budget.
+    /// The time and memory that the number of states does not show, converted to states. For
+    /// example, running a handler whose result is not cached yet counts as five states.
     pub(crate) surcharge: u64,
-    /// Sets of watched features that occurred in one state.
+    /// Bit sets of the watched features that occurred together on one path. The generator reports
+    /// the pairs that never did, and may add searches for them.
     pub(crate) meetings: Vec<u64>,
-    /// The number of different kinds of steps, in a search with watched features.
+    /// The number of different kinds of steps, such as a vote or a stepping down, in a search with
+    /// watched features. The generator prefers to widen searches that have many kinds.
     pub(crate) step_kinds: u32,
 }
 

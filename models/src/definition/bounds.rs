@@ -1,8 +1,10 @@
-//! Bounds of a model, and the budgets left in a state.
+//! The options that shape a search: its bounds, the way in which disk writes complete, and its
+//! reductions. A `Profile` is a predefined search, with a name and bounds.
 //!
-//! Limits on how often something happens are counted down in the state itself, and an action that
-//! would exceed one is not enabled. A bound on depth would be unsound: a state first met at the end
-//! of a long path would hide everything behind it.
+//! A cluster has endlessly many states, so `Bounds` limit each kind of event, as in `--crashes 2`.
+//! Each state has a `Budget` that counts these limits down, and an action that would exceed one is
+//! not enabled. A bound on depth would be unsound: a state first met at the end of a long path
+//! would not be expanded, and would count as visited when a shorter path reaches it.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +34,7 @@ named_enum! {
         InFlight = "in_flight",
         /// Clock ticks, all nodes together.
         Ticks = "ticks",
-        /// Broken sessions between two nodes.
+        /// Broken sessions. A *session* is an ordered connection between two nodes, like TCP.
         Breaks = "breaks",
         /// Log compactions by an operator.
         Compactions = "compactions",
@@ -42,7 +44,7 @@ named_enum! {
         Transfers = "transfers",
         /// Nodes that stop for good.
         Halts = "halts",
-        /// Crashes that damage data outside the journal.
+        /// Crashes that damage data outside the node's write-ahead log.
         Damages = "damages",
     }
 }
@@ -92,7 +94,8 @@ impl Setting {
         }
     }
 
-    /// The values that searches and seeds try besides the default: the least, and the next higher.
+    /// The values that searches and simulations try besides the default: the least, and the next
+    /// higher.
     pub fn other_values(&self) -> impl Iterator<Item = u8> + use<> {
         let default = self.default;
         let next = default.saturating_add(1).min(self.most);
@@ -203,14 +206,14 @@ impl Bounds {
     }
 }
 
-/// The reported start of a search without a prefix.
+/// The name of the empty prefix, with which a search begins in the initial state.
 pub const START: &str = "start";
 
 /// The name of the search within a system's default bounds.
 pub const WHOLE: &str = "whole";
 
-/// Named bounds for one of several searches that together make a check. Each search combines one or
-/// two features and leaves out the rest, which takes less time than one search with all of them.
+/// A predefined search. A check has several, each with one or two kinds of events, such as crashes
+/// and compactions. That takes less time than one search with all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Profile {
@@ -224,10 +227,10 @@ pub struct Profile {
     pub property: Option<&'static str>,
     /// The mistake that the search is meant to find.
     pub about: &'static str,
-    /// True if the search leaves out the recovery properties.
+    /// True if the search leaves out the liveness properties ([`crate::system::Recovery`]).
     pub skips_liveness: bool,
-    /// True if a default check leaves the search out, because the check's generated searches go
-    /// beyond these bounds anyway.
+    /// True if a default check leaves the search out. Such a check also generates ever wider
+    /// searches of its own, which go beyond these bounds anyway.
     pub is_on_request: bool,
 }
 
@@ -245,7 +248,7 @@ impl Profile {
         }
     }
 
-    /// Starts the search behind a prefix: in the state that the prefix's steps lead to.
+    /// Starts the search after a prefix: in the state that the prefix's steps lead to.
     pub const fn behind(mut self, prefix: &'static str) -> Self {
         self.from = Some(prefix);
         self
@@ -257,7 +260,7 @@ impl Profile {
         self
     }
 
-    /// Leaves out the recovery properties, which would take too long here. Reports say so.
+    /// Leaves out the liveness properties, which would take too long here. Reports say so.
     pub const fn without_liveness(mut self) -> Self {
         self.skips_liveness = true;
         self
@@ -304,26 +307,27 @@ impl Budget {
 }
 
 named_enum! {
-    /// The point at which persists complete.
+    /// The point at which a *persist*, a node's write to its disk, completes. `--host` sets this.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
     pub enum Granularity {
-        /// Immediately, in the step that requested them.
+        /// Immediately, in the step that requested it.
         Atomic = "atomic",
-        /// As separate actions, except where completing immediately provably hides nothing.
+        /// In a separate action, so that a crash can come first. The reduction `at_once` skips that
+        /// action where this provably hides nothing.
         Staged = "staged",
     }
 }
 
 /// Reductions: states and actions that a search skips because others represent them. A check drops
 /// any reduction that the system's properties could notice, and a simulation uses none. Tests
-/// compare the rest with a plain model.
+/// compare the results with those of a model without reductions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reductions {
     /// A message that is never delivered represents a lost one, so loss is no action. The exception
     /// is a full network, where loss makes room. Sessions lose messages only by breaking, whatever
     /// this says.
     pub loss: bool,
-    /// A persist completes in the step that requested it, where that hides nothing (see
+    /// A disk write completes in the step that requested it, where that hides nothing (see
     /// [`crate::node`]). The outputs that wait for it then leave in that step too. If the network
     /// has no room for them, the whole step is disabled.
     pub at_once: bool,
@@ -333,9 +337,12 @@ pub struct Reductions {
     pub no_ops: bool,
     /// Timer expiries without an effect are skipped.
     pub timers: bool,
-    /// Messages that the system declares dead leave the network ([`crate::ModelSystem::is_dead`]).
-    /// A check verifies afterwards that none could have had an effect, or else repeats its search.
-    /// Without this reduction they stay, and a dead message that has an effect is a violation.
+    /// *Dead* messages are dropped. The system declares a message dead if it can never have an
+    /// effect again, such as a vote of an earlier term ([`crate::ModelSystem::is_dead`]).
+    ///
+    /// The declaration is verified either way. With this reduction, a check tests the dropped
+    /// messages afterwards, and repeats its search if one could have had an effect. Without it,
+    /// they are delivered, and any effect violates the property Dead Messages Have No Effect.
     pub dead: bool,
     /// In a symmetric system ([`crate::ModelSystem::is_symmetric`]), n1's timer is the first to
     /// expire while all nodes are in the same initial state and nothing is in flight. Every other

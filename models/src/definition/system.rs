@@ -1,12 +1,19 @@
-//! The part of a model that differs from system to system.
+//! [`ModelSystem`]: everything that `check` and `simulate` must know about a system, besides its
+//! state machine.
 //!
-//! To check a new system, implement [`ModelSystem`]. Everything else is shared by all systems: the
-//! state machine's host, the bounded cluster and its faults.
+//! The model checker supplies the network, the disks, the faults and the clients. A system supplies
+//! its operations, its properties, and the bounds worth searching. The built-in systems implement
+//! the trait by hand. Most users implement the simpler trait `Protocol` of the crate
+//! `tribunal-own`, which implements this one for them. The items marked "for `Protocol`" exist only
+//! for that crate.
+//!
+//! Most methods have a default. A new system begins with these:
 //!
 //! 1. `new` takes the bounds and the name of a seeded bug; `config` derives a node's configuration.
 //! 2. `plan` lists the client operations; `request` encodes one. [`ModelSystem::Object`] is the
 //!    object that clients believe they are using.
-//! 3. `timer_limit` says which budget a timer's expiry spends.
+//! 3. `timer_limit` says which bound a timer's expiry counts against. A state keeps what is left of
+//!    each bound as its *budget*.
 //! 4. `observe` maintains the [`ModelSystem::Ghost`], which holds facts that no single state shows,
 //!    such as who led which term. It also judges transitions.
 //! 5. `properties` lists the invariants by their published names, each with its [`Check`]. `goals`
@@ -15,11 +22,20 @@
 //! 7. Simulations check progress for every system. `must_progress` and the methods after it say
 //!    where that applies.
 //!
-//! # What a judgement may read
+//! # Disks and links
 //!
-//! Judge a node by [`Cluster::shown`], never by a state machine whose outputs still wait for its
-//! disk: no other node has seen those conclusions yet (see [`crate::node`]). Durable state
-//! ([`Cluster::durable`]), sent messages and the clients' knowledge may be read at any time.
+//! A *persist* is a node's write to its disk. It is *outstanding* until a later step completes it.
+//! Meanwhile the outputs that depend on it wait in the node, and a crash can lose both.
+//!
+//! Messages are either unordered, or travel in *sessions*. Like a TCP connection, a session keeps
+//! its messages in order until it breaks.
+//!
+//! # What a property may read
+//!
+//! Judge a node by [`Cluster::shown`], which hides its state machine while outputs wait for its
+//! disk. No other node has seen that state yet, and a crash could undo it (see [`crate::node`]).
+//! Durable state ([`Cluster::durable`]), sent messages and the clients' knowledge may be read at
+//! any time.
 //!
 //! # Cost
 //!
@@ -66,6 +82,12 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The system whose server runs this state machine, if its name differs.
     const PART_OF: Option<&'static str> = None;
 
+    // Choosing the searches.
+    //
+    // A default check first runs the system's predefined searches, its `profiles`. Then it
+    // generates ever wider searches. Each starts from one of the `bases`, such as two nodes with
+    // one election, and adds `features`, such as a crash or a setting.
+
     /// The bounds of a check when the user gives none.
     fn default_bounds() -> Bounds;
 
@@ -74,7 +96,7 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Self::default_bounds()
     }
 
-    /// The searches of a check without given bounds, cheap ones first. Empty means one search
+    /// The predefined searches of a default check, cheap ones first. Empty means one search
     /// within [`ModelSystem::default_bounds`].
     fn profiles() -> Vec<Profile> {
         Vec::new()
@@ -87,8 +109,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    /// The budget of the generated searches, including the states of recovery paths. `None` means a
-    /// quarter of the states of [`ModelSystem::profiles`].
+    /// The number of states that all generated searches may take together. That includes the states
+    /// visited to check a [`Recovery`]. `None` means what [`ModelSystem::profiles`] leave of 20
+    /// million states, but at least 5 million.
     const GENERATED_STATES: Option<u64> = None;
 
     /// The settings with which real servers run, where the model's defaults differ. Generated
@@ -104,8 +127,9 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Vec::new()
     }
 
-    /// Returns whether a feature of the search has had an effect by this state, such as a lease
-    /// being held. The result must not depend on the messages in flight, or on the budgets.
+    /// Returns whether a feature shows an effect in this state, such as a lease being held. Only
+    /// then does a check report the feature as covered. The result must not depend on the messages
+    /// in flight, or on the budgets.
     fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
         let _ = (feature, cluster);
         true
@@ -114,6 +138,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// True if bounds from the command line apply to each of [`ModelSystem::profiles`]. Otherwise
     /// they modify the default bounds, for a single search.
     const BOUNDS_ARE_FOR_ALL: bool = false;
+
+    // Building the system.
 
     /// Settings beyond the common bounds, at most [`crate::bounds::SETTINGS_MAX`].
     fn settings() -> &'static [Setting] {
@@ -146,13 +172,16 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Clock(0)
     }
 
-    /// The client operations: [`Limit::Operations`] writes and [`Limit::Reads`] reads. A client
-    /// invokes its next operation after the previous one was answered, so one client per operation
-    /// allows the most orders.
+    // Clients and operators.
+
+    /// The *plan*, a fixed list of client operations: [`Limit::Operations`] writes and
+    /// [`Limit::Reads`] reads. A client invokes its next operation after the previous one was
+    /// answered, so one client per operation allows the most orders.
     fn plan(&self) -> Vec<ClientOp<Self::Operation>>;
 
-    /// Accepts an operation of a workload as operation `index` of a simulation, in place of the
-    /// operation that [`ModelSystem::plan`] has there. `None` if the model has no such operation.
+    /// Converts a random operation of a workload. A simulation then uses it as entry `index` of its
+    /// plan, in place of the one from [`ModelSystem::plan`]. `None` if the model has no such
+    /// operation.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Self::Operation> {
         let _ = (index, drawn);
         None
@@ -195,6 +224,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         outcome
     }
 
+    // Time.
+
     /// The budget that the timer's expiry spends: [`Limit::Elections`] or [`Limit::Timers`].
     fn timer_limit(&self, timer: <Self::Machine as Machine>::Timer) -> Limit;
 
@@ -215,6 +246,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         true
     }
 
+    // Observing steps.
+
     /// Updates the ghost and reports every property that the event violates. Report them all,
     /// because a check may be limited to any one property.
     fn observe(
@@ -226,8 +259,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = (ghost, seen, broken);
     }
 
-    /// Returns whether [`ModelSystem::judge_step`] has any rule. If so, the state machine is copied
-    /// at every step.
+    /// Returns whether [`ModelSystem::judge_step`] checks any *rule*, a property of a single step.
+    /// If so, the state machine is copied at every step.
     #[doc(hidden)] // for `Protocol` and the built-in systems
     fn has_step_rules(&self) -> bool {
         false
@@ -245,6 +278,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = (node, before, after);
         Vec::new()
     }
+
+    // Further hooks for `Protocol`.
 
     /// Returns the condition under which a property applies, or `None` if it applies in all states.
     /// For a rule about steps, the condition is tested on the state before the step.
@@ -289,22 +324,28 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         false
     }
 
-    /// A promise that no reduction changes a verdict. Without it, a search records what each
-    /// judgement reads, and drops the reductions that the judgement could notice. That can take
-    /// many more states.
+    // Properties and goals.
+
+    /// A promise that the reductions which skip steps ([`crate::Reductions`]) change no verdict.
+    /// They skip lost messages, steps without an effect, refused requests, and some waits for a
+    /// disk.
+    ///
+    /// Without the promise, a search records what each property reads, and drops the reductions
+    /// that the property could notice. That can take many more states.
     ///
     /// The system promises that:
     ///
-    /// - a property that holds in a state also holds if messages are lost, if a node is not shown
+    /// - a property that holds in a state also holds if messages are lost, if a node is hidden
     ///   while it waits for its disk, or if a request was refused or lost in a crash;
     /// - [`Check::Node`] and [`Check::Pair`] read no more than their documentation allows;
-    /// - a persist that is harmless straight after the step that requested it is also harmless
-    ///   later, whichever inputs come in between. A persist is harmless if its end does no more
-    ///   than [`Machine::forget_outstanding`].
+    /// - a node that would ignore the end of a persist now would also ignore it later, whichever
+    ///   inputs come in between. It may still tick the persist off a list of its own
+    ///   ([`Machine::forget_outstanding`]).
     ///
-    /// With sessions, the last promise has a gap: if a session breaks, its messages no longer wait
-    /// for the disk, so later ones can leave before the persist completes. A search misses that
-    /// case, and only simulations cover it.
+    /// The last promise lets a search complete such a persist at once, because nothing can leave
+    /// the node until then anyway. Sessions have an exception. If one breaks, the node drops its
+    /// waiting messages for that session, so later messages can leave before the persist completes.
+    /// A search misses that case, and only simulations cover it.
     const VOUCHES_FOR_REDUCTIONS: bool = false;
 
     /// Like [`Machine::view`], but callers only read `epoch`, `leads`, `applied` and `digest`.
@@ -360,9 +401,11 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// States that must be reachable; a model that never gets there proves nothing.
     fn goals(&self) -> Vec<Goal<Self>>;
 
-    /// Returns whether the message can never again have an effect at a node with this durable
-    /// state, so that it can be dropped from the network ([`crate::Reductions::dead`]). Only rely
-    /// on facts that a crash cannot undo.
+    // Facts that let a search skip states.
+
+    /// Returns whether the message is *dead*: it can never again have an effect at a node with this
+    /// durable state, so that it can be dropped from the network ([`crate::Reductions::dead`]).
+    /// Only rely on facts that a crash cannot undo.
     fn is_dead(
         &self,
         message: &<Self::Machine as Machine>::Message,
@@ -404,10 +447,14 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         false
     }
 
-    /// Returns whether the cluster may stay in this state forever. Called in states where only
-    /// faults can still happen and no budget is the cause. While a client waits, or has yet to ask,
-    /// it is also called in states that would be stuck like that if all messages in flight were
-    /// lost.
+    // Where a search ends.
+
+    /// Returns whether the cluster has no work left, so that it may stay in this state forever.
+    /// Otherwise, No Stuck State is violated in two cases:
+    ///
+    /// - Only faults can still happen, and no spent budget is the cause.
+    /// - A client waits, or has yet to ask, and the first case would apply if all messages in
+    ///   flight were lost.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.has_served_clients()
     }
@@ -426,8 +473,11 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     /// The parts of the protocol that its searches leave out, for the report of a valid check.
     const UNSEARCHED: Option<&'static str> = None;
 
-    /// True if every hundredth seed, which is one random simulation, is long. A long seed has about
-    /// 200 operations, whatever [`ModelSystem::draws`] says, and its faults leave time for them.
+    // Simulations. Each seed is one random path with faults. Then a `core` of the nodes is healed,
+    // and must make progress.
+
+    /// True if every hundredth seed is long. A long seed has about 200 operations, whatever
+    /// [`ModelSystem::draws`] says, and its faults leave time for them.
     const HAS_LONG_SEEDS: bool = false;
 
     /// True if the history records the node that answered each operation, for properties about the
@@ -440,7 +490,7 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
     }
 
     /// Returns whether the nodes in `core` must serve clients when they are alive and connected and
-    /// all other nodes are cut off for good. Called when the liveness phase of a simulation begins.
+    /// all other nodes are cut off for good. A simulation calls this when its faults end.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.len() >= majority(cluster.size())
     }
@@ -494,6 +544,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         Growth::Recoverable
     }
 
+    // Prefixes.
+
     /// Scripted paths to interesting starting states.
     fn prefixes() -> Vec<Prefix<Self>> {
         Vec::new()
@@ -511,6 +563,8 @@ pub trait ModelSystem: Clone + Debug + Send + Sync + Sized + 'static {
         let _ = bounds;
         None
     }
+
+    // Descriptions for counterexamples and for `explore`.
 
     /// Describes a node in one line, for paths.
     fn describe(
@@ -606,11 +660,13 @@ impl Synchrony {
 pub struct SeedParams {
     /// Cluster sizes.
     pub nodes: &'static [u8],
-    /// Values for the system's own settings, by name; none means its default. Half of the seeds
-    /// also vary the unlisted settings. Those seeds expect progress only if all nodes take part,
-    /// since a setting may change how many failures the system tolerates. They choose any value
-    /// that one of the system's profiles has or, if the system has no bases, one of
-    /// [`Setting::other_values`].
+    /// Values for the system's own settings, by name. An empty list means the setting's default.
+    ///
+    /// A setting that is not listed has its default in half of the seeds. The other half may also
+    /// choose any value that one of the system's profiles has. If the system defines no
+    /// [`ModelSystem::bases`], they may choose one of [`Setting::other_values`] too. Such a value
+    /// may change how many failures the system tolerates, so these seeds expect progress only if
+    /// all nodes take part.
     pub settings: &'static [(&'static str, &'static [u8])],
     /// The maximum number of writes: at least 5, and at most 32 together with the reads.
     pub operations_max: u8,
@@ -653,8 +709,7 @@ pub struct ClientOp<O> {
     pub client: usize,
     /// The operation.
     pub operation: O,
-    /// True if the operation only reads. It then counts towards [`Limit::Reads`], and an unknown
-    /// outcome counts as refused rather than doubtful.
+    /// True if the operation only reads. It then counts towards [`Limit::Reads`].
     pub read: bool,
     /// An operation that must be invoked first. Use it for two operations that differ only in names
     /// that nothing compares: the other order is then symmetric.
@@ -980,7 +1035,7 @@ pub enum PrefixStep<M: Machine> {
     Deliver(NodeId, NodeId, fn(&M::Message) -> bool),
     /// All matching messages from one node to another are lost.
     Lose(NodeId, NodeId, fn(&M::Message) -> bool),
-    /// Every message in the bag is lost. Not available with sessions.
+    /// Every message in flight is lost. Not available with sessions.
     LoseAll,
     /// All outstanding persists of a node complete.
     Persist(NodeId),

@@ -1,6 +1,18 @@
-//! Counts the seeds in which each progress property was checked, and gives the reasons for skipping
-//! the other seeds. A *seed* is one random simulation. Its *core* is the set of nodes that are
-//! healed after the faults.
+//! Says in the report of `tribunal simulate` how often each progress property was really checked,
+//! and why not in the other seeds. A *seed* is one random simulation. A line of the report reads:
+//!
+//! ```text
+//! A Healthy Leader Stays: checked in 110 of 1,000 seeds; not without a leader that must stay;
+//! not in seven of eight seeds, to save time
+//! ```
+//!
+//! The first reason is the system's, its *exemption*. The second is the simulator's own.
+//!
+//! The counts travel in `Counts::goals`, a map of counters by name. It is used twice:
+//!
+//! 1. A seed that checks a property *reaches* that property's goal, which adds 1 to a counter.
+//! 2. After all seeds, `add_tallies` stores each line's count and exemption there too, under the
+//!    name of the line. `judged_seeds` reads them back for the report.
 
 use crate::definition::system::{
     Clients, IS_ANSWERED, LEADER_STAYS, LEFT_BEHIND, STATE_IS_BOUNDED, TAKES_WRITES,
@@ -36,14 +48,15 @@ struct Tally {
     name: &'static str,
     property: &'static str,
     /// The name of the goal that a seed reaches if it checks this property. Without a goal, the
-    /// count is [`Counts::healed`]: the seeds whose core completed an operation.
+    /// count is [`Counts::healed`]: the seeds whose healed nodes completed an operation.
     goal: Option<&'static str>,
-    /// A description of the seeds that the simulator itself leaves out.
+    /// The simulator's reason to skip a seed. It follows "not".
     left_out: Option<&'static str>,
-    /// The default exemption, for a system that names none.
+    /// The system's reason to skip a seed, if the system names none itself. It follows "not" too.
     exemption: &'static str,
 }
 
+/// The reason for the slow checks, which only every eighth seed has.
 const NOT_THOROUGH: Option<&str> = Some("in seven of eight seeds, to save time");
 
 /// The goal that counts the seeds whose history was judged only in part.
@@ -72,8 +85,9 @@ const TALLIES: [Tally; 7] = [
         name: TAKES_WRITES,
         property: TAKES_WRITES,
         goal: Some(partial::PARTITIONED.0),
-        // A seed *borrows* settings if it takes their values from the system's searches.
-        // `partial.rs` says why seeds with an even number of nodes matter more.
+        // A seed *borrows* settings if it takes their values from the system's searches, and the
+        // system's promise may not hold for those. All seeds with an even number of nodes are
+        // checked, because only there can half of the nodes block the others.
         left_out: Some("with two nodes or borrowed settings, nor in most seeds of odd size"),
         exemption: "where the system does not promise it",
     },
