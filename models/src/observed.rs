@@ -1,8 +1,18 @@
-//! Checks a system's properties in the states of a real run, as reconstructed from the nodes'
-//! traces.
+//! Checks the properties of a user's protocol on a run of real processes.
 //!
-//! The caller describes each node as a model would have it. A run has no plan of operations, no budgets
-//! and no common clock. So a property that reads one of those is set aside, with the reason.
+//! The properties were written for the states of the model checker. The caller replays the nodes'
+//! traces, and keeps an `ObservedCluster` up to date. `ObservedJudge` turns that into such a state,
+//! and evaluates three kinds of property in it:
+//!
+//! - An *invariant* must hold in every state (`find_violation`).
+//! - A *rule* is about one step of a node. The caller checks it, and only asks here whether it
+//!   applies in the state before the step (`applying_rules`).
+//! - A property *of the end* must hold once the cluster has come to rest (`judge_end`).
+//!
+//! A run lacks some parts of the model checker's state: the clients' fixed list of operations, the
+//! remaining bounds, and a common clock. The accessors of a state record which `Parts` are read,
+//! and `track_reads` returns them. A property that reads a missing part is *set aside*, with the
+//! reason.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
@@ -34,7 +44,8 @@ const FREE_TIME: Duration = Duration::from_secs(1);
 pub struct ObservedNode(Shared<AnyNode>);
 
 impl ObservedNode {
-    /// Creates a node. `is_shown` is false if it has outputs that wait for its disk.
+    /// Creates a node. `is_shown` is false if it has outputs that wait for its disk, which hides
+    /// its state machine from properties.
     pub fn new<S: ModelSystem>(
         system: &S,
         machine: S::Machine,
@@ -52,6 +63,7 @@ pub struct ObservedMessage(Shared<AnyEnvelope>);
 impl ObservedMessage {
     /// Creates the message as its receiver decodes it.
     pub fn new<M: Machine>(from: NodeId, to: NodeId, message: &M::Message) -> Self {
+        // `None` means that encoding and decoding leaves the message unchanged.
         let decoded = read_back(M::NAME, Encoded::Message, message);
         let envelope = Envelope::<M> {
             from,
@@ -120,8 +132,9 @@ pub struct ObservedProperty {
     pub set_aside: Option<&'static str>,
     /// True if the property has applied to some state or step.
     pub is_tested: bool,
-    /// The property, or `None` for [`LEFT_BEHIND`], which demands that no work stays unfinished. A
-    /// system states that in a method of its own, and not in its list of properties.
+    /// The property, or `None` for Nothing Is Left Behind ([`LEFT_BEHIND`]), which demands that no
+    /// work is unfinished at the end. A system states that in its method `left_behind`, and not in
+    /// its list of properties.
     property: Option<AnyProperty>,
 }
 
@@ -135,6 +148,15 @@ impl ObservedProperty {
         use CheckKind::{Cluster, Node, Pair};
         (self.property).is_some_and(|it| matches!(it.check, Cluster | Node | Pair))
     }
+}
+
+/// The messages that a property is given.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Messages {
+    /// All that were sent and have not arrived.
+    InFlight,
+    /// None, as if they were all lost.
+    AllLost,
 }
 
 /// Checks the properties of one system in the states of a run.
@@ -161,11 +183,14 @@ impl ObservedJudge {
 
     fn of(spec: &SystemSpec, bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let system = (spec.build)(bounds, bug);
+        // A state needs a *ghost*, the system's record of past events. A user's protocol records
+        // none.
+        let (ghost, _) = system.observe_start(&[], &[]);
         let empty = AnyCluster {
             nodes: Default::default(),
             network: Network::Bag(Default::default()),
             history: system.first_history().into(),
-            ghost: system.observe_start(&[], &[]).0.into(),
+            ghost: ghost.into(),
             budget: Budget::full(bounds),
             had_faults: false,
             halted: 0,
@@ -219,25 +244,25 @@ impl ObservedJudge {
     /// The first invariant that a state violates.
     pub fn find_violation(&mut self, cluster: &ObservedCluster) -> Option<Violation> {
         (0..self.properties.len()).find_map(|place| {
-            let is_invariant = self.properties[place].is_invariant();
-            // Skip properties that are not invariants (the first `?`), that are set aside or do not
-            // apply (the second), or that hold (the third). `true` lets the property see the
-            // messages in flight.
-            let why = is_invariant
-                .then(|| self.judge(place, cluster, true))??
-                .err()?;
+            if !self.properties[place].is_invariant() {
+                return None;
+            }
+            let judgement = self.judge(place, cluster, Messages::InFlight)?;
+            let why = judgement.err()?;
             Some(Violation::new(self.properties[place].name, why))
         })
     }
 
-    /// The rules about steps that apply to a step from this state.
+    /// The names of the rules that apply to a step from this state.
     pub fn applying_rules(&mut self, cluster: &ObservedCluster) -> Vec<&'static str> {
         let mut rules = Vec::new();
         for place in 0..self.properties.len() {
             let ObservedProperty { name, property, .. } = self.properties[place];
+            // The model checker calls a rule `Observed`, because it checks it while it observes a
+            // step.
             let is_rule = property.is_some_and(|it| matches!(it.check, CheckKind::Observed));
             let applies = |system: &dyn DynSystem, state: &_| system.applies(name, state);
-            if is_rule && self.ask(place, cluster, true, applies) == Some(Ok(true)) {
+            if is_rule && self.ask(place, cluster, Messages::InFlight, applies) == Some(Ok(true)) {
                 self.properties[place].is_tested = true;
                 rules.push(name);
             }
@@ -245,19 +270,24 @@ impl ObservedJudge {
         rules
     }
 
-    /// Returns whether the model has a path on which none of the messages in flight ever arrives.
-    /// An idle cluster may then have reached its end, so the properties of the end can be checked.
+    /// Returns whether it is possible that no further message arrives. Only then may a cluster of
+    /// idle nodes have reached its end, since a message would wake them.
+    ///
+    /// Lossy links may lose all messages in flight. Reliable links must have delivered them all.
     pub fn may_stay_silent(&self, cluster: &ObservedCluster) -> bool {
-        self.links == Links::Lossy || self.links.are_reliable() && cluster.in_flight.is_empty()
+        let has_delivered_all = self.links.are_reliable() && cluster.in_flight.is_empty();
+        self.links == Links::Lossy || has_delivered_all
     }
 
-    /// Checks a property of the final state. `None` if it is set aside, or does not apply.
+    /// Checks the property of the end at `place`. `None` if it is set aside, or does not apply.
     pub fn judge_end(&mut self, place: usize, cluster: &ObservedCluster) -> Option<Judgement> {
         // A trace cannot tell a lost message from one that is still on its way. So if messages may
         // be lost, a failed check is repeated without them.
         let may_be_lost = !self.links.are_reliable() || cluster.has_crashed;
-        match self.judge(place, cluster, true)? {
-            Err(_) if may_be_lost && self.lists_messages => self.judge(place, cluster, false),
+        match self.judge(place, cluster, Messages::InFlight)? {
+            Err(_) if may_be_lost && self.lists_messages => {
+                self.judge(place, cluster, Messages::AllLost)
+            }
             judged => Some(judged),
         }
     }
@@ -270,14 +300,15 @@ impl ObservedJudge {
         )
     }
 
+    /// Evaluates the property at `place`. `None` if it is set aside, or does not apply.
     fn judge(
         &mut self,
         place: usize,
         cluster: &ObservedCluster,
-        has_messages: bool,
+        messages: Messages,
     ) -> Option<Judgement> {
         let property = self.properties[place].property;
-        let judged = self.ask(place, cluster, has_messages, |system, state| {
+        let judged = self.ask(place, cluster, messages, |system, state| {
             let applies = property.is_none_or(|it| system.applies(it.name, state));
             applies.then(|| judge_state(system, property, state))
         })?;
@@ -293,19 +324,20 @@ impl ObservedJudge {
         &mut self,
         place: usize,
         cluster: &ObservedCluster,
-        has_messages: bool,
+        messages: Messages,
         question: impl Fn(&dyn DynSystem, &AnyCluster) -> T,
     ) -> Option<Result<T, String>> {
-        // Messages are listed only once a property has read them. That first evaluation is then
-        // repeated with the messages.
+        // The loop runs at most twice. To save time, the state has no messages until some property
+        // reads them. That first evaluation has seen an empty network, so it must be repeated.
         while self.properties[place].set_aside.is_none() {
-            let state = self.state_of(cluster, has_messages && self.lists_messages);
+            let has_messages = messages == Messages::InFlight && self.lists_messages;
+            let state = self.state_of(cluster, has_messages);
             let (answer, read) = track_reads(|| catch_panic(|| question(&*self.system, &state)));
 
             self.properties[place].set_aside = self.reason_to_set_aside(read);
-            let lacked_messages = read.overlaps(Parts::MESSAGES) && !self.lists_messages;
-            self.lists_messages |= lacked_messages;
-            if !lacked_messages && self.properties[place].set_aside.is_none() {
+            let must_repeat = read.overlaps(Parts::MESSAGES) && !self.lists_messages;
+            self.lists_messages |= must_repeat;
+            if !must_repeat && self.properties[place].set_aside.is_none() {
                 return Some(answer);
             }
         }
@@ -332,7 +364,9 @@ impl ObservedJudge {
         AnyCluster {
             nodes: cluster.nodes.values().map(|it| it.0.clone()).collect(),
             network: Network::Bag(messages.map(|it| it.0.clone()).collect()),
-            // Real nodes start without sessions. A model's nodes lack sessions only after a fault.
+            // In the model checker, nodes start with their connections (*sessions*) up, and lack
+            // one only after a fault. Real nodes start without any. A property could take that for
+            // a violation, unless it is told that there was a fault.
             had_faults: cluster.has_crashed || self.links == Links::Sessions,
             ..self.empty.clone()
         }
@@ -352,28 +386,31 @@ fn observed(spec: &SystemSpec, property: AnyProperty) -> ObservedProperty {
     if matches!(property.check, CheckKind::Recoverable(_)) && !property.is_of_end() {
         observed.set_aside = Some("it is about all paths, and a run has only one");
     }
-    // An order of the steps that respects the messages may still break the bound on drift.
+    // The replay knows only that each message is sent before it arrives. So it may combine an early
+    // state of one node with a late state of another. A protocol that relies on clocks, as for a
+    // lease, assumes that this cannot happen, and its invariants could fail for no reason.
     if observed.is_invariant() && spec.clock != ClockUse::Untimed {
         observed.set_aside = Some(NO_COMMON_TIME);
     }
     observed
 }
 
-/// Returns whether the system has a [`ModelSystem::left_behind`] of its own: the default reads
-/// nothing.
+/// Returns whether the system overrides [`ModelSystem::left_behind`]. Rust cannot tell that
+/// directly. But the default reads nothing of the state, so this calls the method and tracks its
+/// reads.
 fn has_own_left_behind(spec: &SystemSpec, system: Arc<dyn DynSystem>, bounds: &Bounds) -> bool {
     let settings = Settings {
         bounds: *bounds,
         granularity: Granularity::Staged,
         reductions: Reductions::NONE,
     };
-    // The 0 is the salt for fingerprints.
-    let Ok(model) = catch_panic(|| AnyModel::new(system, spec, settings, 0)) else {
+    let salt = 0;
+    let Ok(model) = catch_panic(|| AnyModel::new(system, spec, settings, salt)) else {
         return false;
     };
     let judge = || judge_state(&*model.system, None, &model.start);
     let (_, read) = track_reads(|| catch_panic(judge));
-    // Every judgement counts as reading `FAULTS`, even one that reads nothing.
+    // `track_reads` always includes `FAULTS`, even if nothing was read.
     read != Parts::FAULTS
 }
 

@@ -1,5 +1,10 @@
 //! The trait `System`, through which commands check, simulate and explore any system without
-//! knowing its types. [`ModelSystem`] describes most methods.
+//! knowing its types.
+//!
+//! [`erased`] turns a [`ModelSystem`] into a `System`. The result is a `SystemSpec`, a table of its
+//! constants and functions, which implements the trait at the end of this file. A *model without a
+//! cluster*, such as a TLA+ module, has only states and actions. It implements the trait elsewhere,
+//! and keeps many of the defaults.
 
 use std::any::Any;
 use std::net::{SocketAddr, TcpListener};
@@ -41,7 +46,8 @@ pub trait System: Send + Sync {
     /// Wider bounds, for a check that may take minutes.
     fn wide_bounds(&self) -> Bounds;
 
-    /// The searches of a check without given bounds, cheap ones first; at least one.
+    /// The predefined searches of a default check, cheap ones first. There is at least one: by
+    /// default, the search named `whole`, within the default bounds.
     fn profiles(&self) -> Vec<Profile> {
         vec![Profile::new(WHOLE, self.default_bounds())]
     }
@@ -81,8 +87,8 @@ pub trait System: Send + Sync {
     /// the search.
     fn check(&self, options: &CheckOptions, progress: OnProgress<'_>) -> CheckResult<Report>;
 
-    /// Like [`System::check`], with further options and results. A model without a cluster, which
-    /// is a plain state space as in TLA+, ignores the further options.
+    /// Like [`System::check`], with further options and results. A model without a cluster ignores
+    /// the further options.
     fn search(
         &self,
         options: &CheckOptions,
@@ -93,8 +99,8 @@ pub trait System: Send + Sync {
         self.check(options, progress).map(SearchOutcome::from)
     }
 
-    /// The bases and features from which searches are generated. `None` for a model without a
-    /// cluster.
+    /// The material from which a default check generates further searches: small ones to start
+    /// from, and the events and settings to add. `None` for a model without a cluster.
     fn ingredients(&self) -> Option<Ingredients> {
         None
     }
@@ -124,15 +130,20 @@ pub trait System: Send + Sync {
     }
 
     /// Lets later simulations take their operations from these workloads. With `keeps_plan`, half
-    /// of the seeds still use the *plan*, the system's own fixed list of operations. Returns the
-    /// names of the workloads that the model supports.
+    /// of them still use the *plan*, the system's own fixed list of operations. Returns the
+    /// names of the workloads that the system supports.
     fn use_workloads(&mut self, all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let _ = (all, keeps_plan);
         Vec::new()
     }
 
-    /// Simulates seeds, each a separate cluster in virtual time. Calls `progress` several times a
-    /// second, which may stop the simulation.
+    /// Runs one simulation for each seed: a random path of a cluster in virtual time. Calls
+    /// `progress` several times a second, which may stop the simulation.
+    ///
+    /// Each of the next three methods adds options to the one before. Callers can always use the
+    /// last, [`System::simulate_with_extras`]. Only this first one must be implemented: by default,
+    /// the others fall back on it, or refuse an option that it lacks. A system that supports all
+    /// options implements the last one instead, and lets the others call that.
     fn simulate(
         &self,
         options: &SimulateOptions,
@@ -173,8 +184,8 @@ pub trait System: Send + Sync {
     }
 
     /// Like [`System::simulate_under`], with all options that a simulation has. The default ignores
-    /// the options that change no verdict: the time for shortening, and the early notice of a
-    /// violation.
+    /// the options that change no verdict: the time limit for shortening a counterexample, and the
+    /// callback that announces a violation before that.
     fn simulate_with_extras(
         &self,
         options: &SimulateOptions,
@@ -184,7 +195,7 @@ pub trait System: Send + Sync {
         self.simulate_under(extra.faults, extra.fixed, options, progress)
     }
 
-    /// Every event of one simulated seed, one per line.
+    /// Every event of the simulation with this seed, one per line.
     fn trace(
         &self,
         faults: Option<&[Fault]>,
@@ -203,8 +214,8 @@ pub trait System: Send + Sync {
         false
     }
 
-    /// Begins to step through the model by hand. With `operations`, clients perform these
-    /// operations of a simulation instead of the system's plan.
+    /// Returns the first state for `tribunal explore`, Tribunal's own explorer. With `operations`,
+    /// clients perform these operations of a simulation instead of the system's plan.
     fn exploration(
         &self,
         _options: &CheckOptions,
@@ -216,9 +227,9 @@ pub trait System: Send + Sync {
         )))
     }
 
-    /// Serves stateright's explorer until the process ends. Calls `announce` with the address once
-    /// that is known to be free; the port may be left to the operating system (`127.0.0.1:0`).
-    /// Returns only on an error.
+    /// Serves stateright's explorer, unlike [`System::exploration`], until the process ends. Calls
+    /// `announce` with the address once that is known to be free; the port may be left to the
+    /// operating system (`127.0.0.1:0`). Returns only on an error.
     ///
     /// stateright prefers files from a folder `ui` in the current directory to its own.
     fn explore(
@@ -259,7 +270,7 @@ pub fn erased<S: ModelSystem>() -> Box<dyn System> {
 }
 
 /// Like [`erased`], for a part `S` of a system `W`. The part converts into the whole system, so the
-/// model is compiled only once for both.
+/// generic code is compiled only once for both.
 pub fn erased_as<S, W>() -> Box<dyn System>
 where
     S: ModelSystem,
@@ -301,7 +312,8 @@ impl System for SystemSpec {
     }
 
     fn lacks(&self, limit: Limit) -> Option<&'static str> {
-        self.lacks(limit)
+        // This is the inherent method, which takes precedence over the trait's.
+        SystemSpec::lacks(self, limit)
     }
 
     fn assumptions(&self) -> Vec<String> {
@@ -358,11 +370,11 @@ impl System for SystemSpec {
     fn use_workloads(&mut self, mut all: Vec<SimWorkload>, keeps_plan: bool) -> Vec<&'static str> {
         let bounds = (self.default_bounds)();
         all.retain(|_| self.clients != Clients::None);
-        // Keep a workload if the model accepts a sample of its operations.
+        // Keep a workload if the system accepts the operations that it generates for seed 0.
         all.retain(|it| (self.build_for)(&bounds, None, &(it.draw)(0)).is_some());
         let all = &*all.leak();
         if !all.is_empty() {
-            // One `None` for each workload makes half of the seeds use the system's own plan.
+            // One `None` for each workload makes half of the simulations use the system's own plan.
             let plans = all.iter().filter(|_| keeps_plan).map(|_| None);
             self.workloads = all.iter().map(Some).chain(plans).collect::<Vec<_>>().leak();
         }

@@ -1,8 +1,17 @@
-//! Runs one search, and restarts it if a reduction turns out to be unsound or worth adding.
+//! Runs one search of `tribunal check`, and restarts it if a reduction turns out to be unsound or
+//! worth adding.
 //!
-//! A reduction skips states that other states represent. Three reductions are verified during the
-//! search: symmetry, dropping dead messages (which the system declares harmless), and shortcuts
-//! (skipped steps that no property could notice). Each run of the search is an *attempt*.
+//! A reduction skips states that other states represent. Some reductions are sound only for some
+//! systems, so a search assumes that they are, and verifies that as it goes. Each try is an
+//! *attempt*. Another attempt follows in these cases, which `Attempts::run` tests in this order:
+//!
+//! 1. The search has skipped steps, such as the loss of a message, that show only in one part of a
+//!    state. Then a property has read that part. The next attempt does without this *shortcut*.
+//! 2. The search has grown large, and some nodes look interchangeable. The next attempt uses
+//!    symmetry. If the nodes then behave differently after all, a further attempt does without it.
+//! 3. The search has dropped *dead* messages, which the system declares harmless forever. An
+//!    *audit* afterwards delivers each of them to the later states of its receiver, and one has an
+//!    effect. The next attempt keeps all messages.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -24,7 +33,8 @@ use crate::state::read_tracking::Parts;
 /// The way in which an attempt uses symmetry.
 #[derive(Clone)]
 enum SymmetryUse {
-    /// No symmetry yet. Once the search is large, it stops if some nodes are interchangeable.
+    /// No symmetry yet. Once the search is large, a `SymmetryProbe` tests for interchangeable
+    /// nodes, and stops the attempt if it finds some.
     Undecided,
     /// Symmetry under these renamings of the nodes.
     With(Vec<Renaming>),
@@ -48,14 +58,15 @@ enum AttemptEnd {
 pub(super) struct Lessons {
     /// True while the system's declarations of dead messages are trusted and checked. False once
     /// such a message has had an effect.
-    pub(super) judges_dead: bool,
+    pub(super) trusts_dead_messages: bool,
     /// The parts of a state that the system's properties and goals read.
     pub(super) read: Parts,
 }
 
 impl Lessons {
+    /// The assumptions of a first attempt.
     pub(super) const NONE: Lessons = Lessons {
-        judges_dead: true,
+        trusts_dead_messages: true,
         read: Parts::NONE,
     };
 }
@@ -63,12 +74,13 @@ impl Lessons {
 /// The state that carries over from one attempt to the next.
 struct Attempts<'a> {
     spec: &'a SystemSpec,
+    /// Further options, such as a limit on states.
     extras: &'a SearchExtras,
     options: CheckOptions,
     symmetry: SymmetryUse,
     lessons: Lessons,
     /// The number of states that abandoned attempts visited.
-    wasted: u64,
+    abandoned_states: u64,
 }
 
 /// Runs attempts at a search until one has a final outcome.
@@ -84,7 +96,7 @@ pub(crate) fn check_cluster(
         options: options.clone(),
         symmetry: first_symmetry(options, extras),
         lessons: Lessons::NONE,
-        wasted: 0,
+        abandoned_states: 0,
     };
     // A resumed search must use the same shortcuts as the saved search.
     if let Some(file) = &options.checkpoint {
@@ -111,32 +123,35 @@ pub(crate) fn check_cluster(
 /// Chooses how the first attempt uses symmetry.
 fn first_symmetry(options: &CheckOptions, extras: &SearchExtras) -> SymmetryUse {
     let states_before = extras.states_before_symmetry.unwrap_or(USUAL_STATES_BEFORE);
-    // A restart with symmetry pays only if the limit on states is well above the point of restart.
-    let has_room = extras
+    // A restart with symmetry throws away `states_before` states. That pays only if the limit on
+    // states is at least four times as high.
+    let may_pay_off = extras
         .states_max
         .is_none_or(|most| most / 4 >= states_before);
-    // Only the depth-first engines compute the fingerprints that symmetry needs. A checkpoint does
-    // not store the renamed values (images) that it needs either.
-    if has_room && options.order == Order::DepthFirst && options.checkpoint.is_none() {
+    // Only the depth-first engines compute the fingerprints that symmetry needs. Symmetry also
+    // needs its tables of renamed values, which a checkpoint does not store.
+    if may_pay_off && options.order == Order::DepthFirst && options.checkpoint.is_none() {
         return SymmetryUse::Undecided;
     }
     SymmetryUse::Without(None)
 }
 
 impl Attempts<'_> {
+    /// Makes one attempt, and decides whether another must follow.
     fn run(&mut self, progress: OnProgress<'_>) -> CheckResult<AttemptEnd> {
         let (options, extras) = (&self.options, self.extras);
-        // With `None`, clients follow the system's own plan instead of a workload.
-        let check = ClusterCheck::build(self.spec, options, None, self.lessons, self.held())?;
+        // Clients perform the system's own operations. Only simulations take them from a workload.
+        let workload = None;
+        let check =
+            ClusterCheck::build(self.spec, options, workload, self.lessons, self.held_form())?;
         let check = check.with_extras(extras);
 
         let drops_dead = check.model.settings.reductions.dead;
         let audit = drops_dead.then(Arc::<DeadAudit>::default);
-        let mut model = check.observed_model(extras, audit.clone());
+        let mut model = check.main_model(extras, audit.clone());
         match &self.symmetry {
             SymmetryUse::Undecided => {
                 let states = extras.states_before_symmetry.unwrap_or(USUAL_STATES_BEFORE);
-                // After that many states, the probe tests whether some nodes are interchangeable.
                 model.probe = SymmetryProbe::after(states, &model).map(Arc::new);
             }
             SymmetryUse::With(renamings) => {
@@ -146,7 +161,7 @@ impl Attempts<'_> {
             }
             SymmetryUse::Without(_) => {}
         }
-        // The search consumes the model, so keep handles to its observers.
+        // The search consumes the model, so keep handles to the parts that collect its findings.
         let (probe, symmetry, stats) = (
             model.probe.clone(),
             model.symmetry.clone(),
@@ -155,18 +170,23 @@ impl Attempts<'_> {
         let outcome = check.check(model, extras, progress);
 
         // A violation was replayed without any reduction, so it needs no further attempt.
-        let is_refuted = (outcome.as_ref()).is_ok_and(|it| it.report.violated().next().is_some());
-        if let Some(read) = stats.revealing().filter(|_| !is_refuted && outcome.is_ok()) {
-            self.wasted += stats.judged_count();
+        let is_violated = (outcome.as_ref()).is_ok_and(|it| it.report.violated().next().is_some());
+
+        // Case 1: a property has read a part of the state that could reveal a shortcut.
+        if let Some(read) = stats
+            .revealing()
+            .filter(|_| !is_violated && outcome.is_ok())
+        {
+            self.abandoned_states += stats.judged_count();
             return Ok(AttemptEnd::Revealed(read));
         }
 
-        // Restart with symmetry if the probe found interchangeable nodes, or without symmetry if
-        // nodes that seemed interchangeable behaved differently.
+        // Case 2: restart with symmetry if the probe found interchangeable nodes, or without
+        // symmetry if nodes that seemed interchangeable behaved differently.
         let finding = probe.and_then(|it| it.finding());
         let difference = symmetry.as_deref().and_then(Symmetry::difference);
         let next = match (&finding, difference) {
-            _ if is_refuted => None,
+            _ if is_violated => None,
             (Some(Ok(renamings)), _) if outcome.is_ok() => {
                 Some(SymmetryUse::With(renamings.clone()))
             }
@@ -174,21 +194,24 @@ impl Attempts<'_> {
             _ => None,
         };
         if let Some(next) = next {
-            self.wasted += stats.judged_count();
+            self.abandoned_states += stats.judged_count();
             return Ok(AttemptEnd::Needs(next));
         }
 
         let mut outcome = outcome?;
-        // A saved search needs the audit even if it was cut short: it may be completed later, when
-        // these drops are forgotten.
+        // Case 3. A search that ended early proves nothing, so it needs no audit, unless a
+        // checkpoint lets a later process complete it. That process will not know which messages
+        // this one has dropped, so they must be audited here.
         let is_given_up = outcome.report.is_cut_short && options.checkpoint.is_none();
-        if !is_refuted && !is_given_up && audit.is_some_and(|it| it.finds_effect(&check.model)) {
+        let needs_audit = !is_violated && !is_given_up;
+        if needs_audit && audit.is_some_and(|it| it.finds_effect(&check.model)) {
             return Ok(AttemptEnd::NeedsDeadMessages);
         }
 
-        // The surcharge is work that counts against the budget besides the search's own states.
+        // The searches that a default check generates share a total number of states. Such a search
+        // reports all other work as a *surcharge*, which includes its abandoned attempts.
         if extras.has_surcharge {
-            outcome.surcharge += self.wasted;
+            outcome.surcharge += self.abandoned_states;
         }
         match &self.symmetry {
             SymmetryUse::Undecided => outcome.omissions.asymmetry = finding.and_then(Result::err),
@@ -198,14 +221,18 @@ impl Attempts<'_> {
         Ok(AttemptEnd::Final(Box::new(outcome)))
     }
 
-    /// Chooses how the network stores the messages in flight.
-    fn held(&self) -> HeldMessages {
+    /// Chooses the form in which a node *holds* the messages that wait for a write to its disk.
+    fn held_form(&self) -> HeldMessages {
         let bounds = self.options.bounds;
-        // Any number of duplicates is `ANY`, but any number of messages in flight is 0. With a
-        // limit on the messages in flight, each copy takes room.
-        let is_unlimited = bounds.get(Limit::Duplicates) == ANY && bounds.get(Limit::InFlight) == 0;
+        let has_any_duplicates = bounds.get(Limit::Duplicates) == ANY;
+        let has_in_flight_limit = bounds.get(Limit::InFlight) != 0;
+        let is_lossy = self.spec.assumptions.links == Links::Lossy;
+        // If the network may duplicate a message at will, one copy is as good as two. That does not
+        // hold with a limit on the messages in flight, because each copy takes room.
+        let is_one_copy_enough = has_any_duplicates && !has_in_flight_limit && is_lossy;
+
         match self.symmetry {
-            _ if is_unlimited && self.spec.assumptions.links == Links::Lossy => HeldMessages::AsSet,
+            _ if is_one_copy_enough => HeldMessages::AsSet,
             // A broadcast is ordered by its receivers' names, so renamed nodes would differ unless
             // their messages are sorted.
             SymmetryUse::With(_) => HeldMessages::ByReceiver,
@@ -223,7 +250,7 @@ impl Attempts<'_> {
             dead: false,
             ..self.options.reductions
         };
-        self.lessons.judges_dead = false;
+        self.lessons.trusts_dead_messages = false;
         Ok(())
     }
 

@@ -1,14 +1,25 @@
-//! Runs one search of a system's *model*, the state space of a bounded cluster, and reports the
-//! result.
+//! One search of `tribunal check`: takes a system and its bounds, explores every state of the
+//! cluster, and writes the report.
 //!
-//! The search is depth-first, which needs little memory but finds long paths. A violation's path is
-//! therefore shortened, first by leaving out steps and then by a bounded breadth-first search.
-//! Every path is replayed without any cache before it is reported.
+//! `ClusterCheck` does that in four steps:
 //!
-//! A *walk* here is a path with all its states. A *recovery* property demands that the cluster can
-//! reach a good state once faults stop, which takes a small search from each state. A message is
-//! *dead* if the system declares that it can have no more effect. The search drops it, and a
-//! `DeadAudit` verifies the declaration afterwards.
+//! 1. `build` validates the bounds, builds the model, and plays the prefix.
+//! 2. `check` runs the search. It is depth-first, which needs little memory but finds long paths.
+//! 3. `violations` shortens a counterexample, first by leaving out steps and then by a bounded
+//!    breadth-first search. Every path is replayed without any cache before it is reported.
+//! 4. `report` gives each property and each goal its result.
+//!
+//! A search skips states by *reductions*, and may find that one of them is unsound for this system.
+//! `attempts.rs` then repeats these steps, and passes in the `Lessons` about what to turn off. One
+//! such reduction drops *dead* messages, which the system declares harmless forever. A `DeadAudit`
+//! records the drops, and verifies the declaration afterwards.
+//!
+//! A *recovery property* is a liveness property. It demands that the cluster can still reach a good
+//! state once faults stop, which takes a small search, a *query*, from each state.
+//!
+//! A default check also *generates* searches, by adding events and settings to smaller ones.
+//! `SearchExtras` has their further options, and `SearchOutcome` returns the measurements by which
+//! the next searches are chosen.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -42,7 +53,7 @@ use crate::engine::{Checkpoint, Engine};
 use crate::erased::dyn_system::{CheckKind, HistoryCheck, SystemSpec};
 use crate::reductions::HeldMessages;
 use crate::reductions::shortcuts::Shortcut;
-use crate::reductions::unlimited::{NeedsNumbers, TRIAL_REPEATS_MAX, count_repeats};
+use crate::reductions::unlimited::{NeedsFiniteBounds, TRIAL_REPEATS_MAX, count_repeats};
 use crate::results::coverage::{ActionKind, SearchStats};
 use crate::results::growth;
 use crate::results::hints::{find_hint, with_general_hints};
@@ -89,8 +100,8 @@ pub struct CheckOptions {
     /// A salt for fingerprints. Two states whose fingerprints collide, so that one is never
     /// visited, do not collide with another salt.
     pub salt: u64,
-    /// True if the components of states are interned and steps are cached. The plain form gives the
-    /// same result more slowly, and serves as a reference.
+    /// True if equal nodes and messages are stored only once, and steps are cached. Without that, a
+    /// search gives the same result more slowly, and serves as a reference.
     pub interned: bool,
 }
 
@@ -138,6 +149,7 @@ pub fn check<S: ModelSystem>(
 pub(crate) struct ClusterCheck<'a> {
     spec: &'a SystemSpec,
     options: &'a CheckOptions,
+    /// The seeded bug, the options, and the time at which the search began.
     pub(crate) run: CheckRun<'a>,
     pub(crate) model: AnyModel,
     prefix: Option<PrefixRun>,
@@ -146,25 +158,25 @@ pub(crate) struct ClusterCheck<'a> {
 /// A prefix that has been played: the fixed steps that come before the search.
 struct PrefixRun {
     name: &'static str,
-    walk: StatePath,
+    played: StatePath,
+    /// The model that took the steps. Its bounds are unlimited.
     model: AnyModel,
 }
 
 /// A violation with its replayed path.
 struct PathViolation {
     broken: Violation,
-    walk: StatePath,
+    replayed: StatePath,
     is_shortest: bool,
 }
 
 impl<'a> ClusterCheck<'a> {
+    /// Like `build`, for a caller that makes no repeated attempts, such as `tribunal explore`.
     pub(crate) fn new(
         spec: &'a SystemSpec,
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
     ) -> CheckResult<Self> {
-        // No earlier attempt at this search has taught anything, and waiting messages keep the
-        // order in which they were sent.
         Self::build(
             spec,
             options,
@@ -174,12 +186,15 @@ impl<'a> ClusterCheck<'a> {
         )
     }
 
+    /// Validates the options and builds the model. With `operations`, clients perform these in
+    /// place of the system's own. `held_form` is the order in which a node keeps the messages that
+    /// wait for its disk.
     pub(super) fn build(
         spec: &'a SystemSpec,
         options: &'a CheckOptions,
         operations: Option<&[WorkloadOp]>,
         lessons: Lessons,
-        held: HeldMessages,
+        held_form: HeldMessages,
     ) -> CheckResult<Self> {
         let bounds = options.bounds;
         check_nodes(bounds.nodes)?;
@@ -195,10 +210,11 @@ impl<'a> ClusterCheck<'a> {
         if let Some(why) = spec.refusal(&bounds) {
             return Err(CheckError::Bounds(why));
         }
+
         let (settings, bugs) = ((spec.settings)(), (spec.bugs)());
         let run = CheckRun::begin(options, spec.name, settings, bugs)?;
         let (mut model, prefix) = build_model(spec, options, run.bug, operations, lessons)?;
-        model.held = held;
+        model.held_form = held_form;
         if options.interned {
             model = model.interning(options.threads.max(1));
         }
@@ -214,42 +230,49 @@ impl<'a> ClusterCheck<'a> {
 
     /// Applies the extras that skip recovery properties and free the states after the search.
     pub(super) fn with_extras(mut self, extras: &SearchExtras) -> Self {
+        // `only` is the property that the user has named, which is always checked.
         if extras.skips_liveness && self.model.only.is_none() {
             self.model.recoveries.clear();
         }
+
+        // States point to the nodes and messages in the cache without counting references. The
+        // system's code could keep a state beyond the search, so by default these values are
+        // leaked.
         if let Some(cache) = &self.model.cache
             && (cache.is_kept_by_states || extras.frees_states)
         {
-            // SAFETY: this check owns the cache until it has its outcome, which contains no state.
-            // A state that the system keeps holds the cache too, or else the caller of
-            // `free_states` has promised that there is none.
+            // SAFETY: no state may outlive the cache. This check owns the cache until it has its
+            // outcome, which contains no state. That leaves the states that the system keeps. With
+            // `is_kept_by_states`, each of them holds an `Arc` of the cache. With `frees_states`,
+            // the caller has promised that the system keeps none.
             unsafe { cache.free_values_on_drop() };
         }
         self
     }
 
-    /// Returns the model for the main search, with its limit on states and its observers.
-    pub(super) fn observed_model(
+    /// Returns a copy of the model for the depth-first search. Only this copy has the limit on
+    /// states, the audit, and the measurements for generated searches.
+    pub(super) fn main_model(
         &self,
         extras: &SearchExtras,
         audit: Option<Arc<DeadAudit>>,
     ) -> AnyModel {
         let mut model = self.model.fresh_copy();
-        // With a surcharge, slow steps count as extra states against the limit.
         let mut stats = SearchStats::with_states_max(extras.states_max, extras.has_surcharge);
-        // A trial tests an unlimited bound, and gives up at the first sign of infinitely many
-        // states.
+        // In a *trial*, a generated search allows any number of duplicates or crashes. That proves
+        // more, but may never end, so it gives up at the first sign of infinitely many states.
         stats.is_trial = extras.is_trial;
         model.stats = Arc::new(stats);
         model.audit = audit;
         // With unlimited duplicates, the network may be a set: a delivered message stays in it.
-        model.is_set = model.allows_set();
+        model.is_network_set = model.allows_set();
         if !extras.watched.is_empty() {
-            // Record which of the generator's features, such as a crash and a read, occur together.
+            // Generated searches try to cover all pairs of events and settings, such as a crash and
+            // a read. Record which of them really occur on one path.
             model.meetings = Some(Arc::new(Meetings::of(&extras.watched)));
         }
 
-        // The prefix dropped messages too. Calling `is_dead` on them reports them to the audit.
+        // The prefix has dropped dead messages too. `is_dead` reports each one to the audit.
         for sent in self.prefix_actions().flat_map(Action::sent) {
             let sent = model.intern(|cache| &cache.envelopes, (**sent).clone());
             model.is_dead(&sent, model.start.node(sent.to));
@@ -257,13 +280,15 @@ impl<'a> ClusterCheck<'a> {
         model
     }
 
-    /// Searches a model from [`ClusterCheck::observed_model`].
+    /// Searches a model from [`ClusterCheck::main_model`]. Fails if the result cannot be trusted,
+    /// or if the states never end.
     pub(super) fn check(
         &self,
         model: AnyModel,
         extras: &SearchExtras,
         progress: OnProgress<'_>,
     ) -> CheckResult<SearchOutcome> {
+        // The plan is the fixed list of operations that the clients perform.
         let planned = self.model.plan.len();
         if planned > SHORT_HISTORY_MAX {
             return Err(CheckError::Bounds(format!(
@@ -274,9 +299,10 @@ impl<'a> ClusterCheck<'a> {
 
         let (audit, meetings) = (model.audit.clone(), model.meetings.clone());
         let stats = Arc::clone(&model.stats);
-        // `read` has the parts of a state that the properties are known to read.
-        let (system, config) = (self.spec.name, self.run.search_config(self.model.read)?);
+        let (system, read_by_properties) = (self.spec.name, self.model.read);
+        let config = self.run.search_config(read_by_properties)?;
         let depth_max = config.depth_max;
+
         // Stop the search as soon as the system reports a flaw, such as nondeterminism.
         let watch = FlawWatch::begin((system, self.run.bug));
         let mut until_flaw = |now| match watch.has_flaw() {
@@ -287,17 +313,18 @@ impl<'a> ClusterCheck<'a> {
         watch.fail_on_flaw()?;
         let (mut end, mut path) = searched?;
         if path.is_none() {
-            self.require_lasting_hashes()?;
+            self.require_resumable_hashes()?;
         }
 
-        // A search with unlimited duplicates or crashes does not count them. So it fails if the
-        // system depends on such a count. A violation still stands, unless the missing counts may
-        // have misled a property.
-        if let Some(why) = stats.needs_numbers()
-            && (path.is_none() || why == NeedsNumbers::JudgementCounts)
+        // A search with unlimited duplicates or crashes does not count them, so it fails if the
+        // system depends on such a count. A violation still stands, unless a property has read the
+        // count, which may have misled it.
+        if let Some(why) = stats.needs_finite_bounds()
+            && (path.is_none() || why == NeedsFiniteBounds::JudgementCounts)
         {
             return Err(CheckError::Bounds(why.to_string()));
         }
+
         // A trial ignores a violation that takes very many duplicates or crashes, such as an
         // overflow. The search counts as too deep instead.
         let repeats_too_often =
@@ -308,21 +335,14 @@ impl<'a> ClusterCheck<'a> {
         }
         let dismissed = dismissed.and_then(|path| self.model.verify_path(&path));
 
-        // A limit on states can end the search long before it reaches `depth_max`, so such a search
-        // is suspicious at a lower depth. That does not apply with unlimited events, which make
-        // long paths normal.
-        let is_deep = match stats.is_over_limit() && !self.options.bounds.has_unlimited() {
-            true => end.counts.depth > growth::SUSPICIOUS_DEPTH,
-            false => end.counts.depth > depth_max,
-        };
-        let is_endless = end.stop.is_some() && is_deep;
         // Very long paths suggest infinitely many states. Try to name the value that keeps growing.
-        if is_endless
+        if self.seems_endless(&end, &stats, depth_max)
             && path.is_none()
             && let Some(what) = growth::find_growth(&self.model.uncached())
         {
             return Err(CheckError::Endless { system, what });
         }
+
         let surcharge = stats.surcharge();
         let violations = match path {
             Some(path) => self.violations(path, progress)?,
@@ -336,15 +356,30 @@ impl<'a> ClusterCheck<'a> {
             omissions: self.omissions(&end, audit.as_deref()),
             step_kinds: meetings.as_ref().map_or(0, |it| it.step_kind_count()),
             meetings: meetings.map_or(Vec::new(), |meetings| meetings.sets()),
-            // Lower the bounds to the events that really happened on the fullest paths.
-            reached: (end.coverage.most_events).lower(self.options.bounds, &end.coverage.spent),
+            reached: (end.coverage.most_events).to_bounds(self.options.bounds, &end.coverage.spent),
             dismissed: dismissed.map(|(_, violation)| violation.property),
         })
     }
 
-    /// Fails if the search is saved but unequal values share a hash. A saved search knows its
-    /// states only by their hashes, so another process must compute the same hashes.
-    fn require_lasting_hashes(&self) -> CheckResult<()> {
+    /// Returns whether the search was stopped on a suspiciously long path.
+    fn seems_endless(&self, end: &SearchEnd, stats: &SearchStats, depth_max: u64) -> bool {
+        // A limit on states can end the search long before it reaches `depth_max`, so such a search
+        // is suspicious at a lower depth. That does not apply with unlimited events, which make
+        // long paths normal.
+        let is_deep = match stats.is_over_limit() && !self.options.bounds.has_unlimited() {
+            true => end.counts.depth > growth::SUSPICIOUS_DEPTH,
+            false => end.counts.depth > depth_max,
+        };
+        end.stop.is_some() && is_deep
+    }
+
+    /// Fails if the search has a checkpoint, and the system's `Hash` gives unequal values the same
+    /// hash.
+    ///
+    /// The cache tells such values apart by giving the later one another hash, so their hashes
+    /// depend on the order in which they appear. A checkpoint knows its states only by their
+    /// hashes, and the process that resumes it could meet the values in another order.
+    fn require_resumable_hashes(&self) -> CheckResult<()> {
         let is_partial = (self.model.cache.as_ref()).is_some_and(|it| it.has_partial_hash());
         let Some(file) = self.options.checkpoint.as_ref().filter(|_| is_partial) else {
             return Ok(());
@@ -358,6 +393,7 @@ impl<'a> ClusterCheck<'a> {
         })
     }
 
+    /// Lists what the search has left out, so that the report can say so.
     fn omissions(&self, end: &SearchEnd, audit: Option<&DeadAudit>) -> Omissions {
         let mut omissions = Omissions {
             unsearched: self.spec.unsearched,
@@ -379,6 +415,7 @@ impl<'a> ClusterCheck<'a> {
     fn reduction_names(&self, audit: Option<&DeadAudit>) -> BTreeSet<&'static str> {
         use Shortcut::*;
         let model = &self.model;
+        // Only a staged write to disk takes a step of its own, which a reduction could skip.
         let is_staged = self.options.granularity == Granularity::Staged;
         let idle_steps = [IgnoredMessages, Refusals, IdleCrashes, IdleTimeouts];
         let all = [
@@ -407,6 +444,7 @@ impl<'a> ClusterCheck<'a> {
         progress: OnProgress<'_>,
     ) -> CheckResult<Vec<PathViolation>> {
         let broken = self.verify_path(&path)?.broken;
+
         // First drop the steps that the violation does not need.
         let shortening = self.model.fresh_copy();
         let short = with_timeout(SHORTENING_TIME_MAX, &shortening.stats, || {
@@ -420,9 +458,10 @@ impl<'a> ClusterCheck<'a> {
         if short.is_empty() {
             return Ok(vec![known]);
         }
-        // Then search breadth first. Allow paths as long as the known path: if several properties
-        // can fail in that many steps, the report always names the same one, whichever the first
-        // search found.
+
+        // Then search breadth first, and allow paths that are just as long as the known one.
+        // Several properties may fail in that many steps. The report then always names the same
+        // one, whichever the depth-first search happened to find.
         let model = self.model.fresh_copy();
         let (_, Some(path)) = self.run.search_shortest(model, short.len(), progress)? else {
             return Ok(vec![known]);
@@ -437,42 +476,45 @@ impl<'a> ClusterCheck<'a> {
 
     /// Replays a path without caches, and fails unless it ends in a violation.
     fn verify_path(&self, path: &ReplayPath) -> CheckResult<PathViolation> {
-        let (walk, broken) = self.model.verify_path(path).ok_or_else(replay_error)?;
+        let (replayed, broken) = self.model.verify_path(path).ok_or_else(replay_error)?;
         Ok(PathViolation {
             broken,
-            is_shortest: walk.steps.is_empty(),
-            walk,
+            is_shortest: replayed.steps.is_empty(),
+            replayed,
         })
     }
 
     /// Replays the counterexample of a seeded bug without the bug, as far as its steps are
-    /// possible.
-    fn replay_without_bug(&self, walk: &StatePath) -> Option<(AnyModel, StatePath)> {
+    /// possible. The report's hint compares the two paths.
+    fn replay_without_bug(&self, path: &StatePath) -> Option<(AnyModel, StatePath)> {
         // Without a seeded bug, there is nothing to compare.
         self.run.bug?;
         let lessons = Lessons {
             read: self.model.read,
             ..Lessons::NONE
         };
-        let (model, _) = build_model(self.spec, self.options, None, None, lessons).ok()?;
-        // With `false`, an impossible step is skipped instead of ending the replay.
-        let walk = model.replay(&walk.replay_path(), false);
-        Some((model, walk))
+        let (bug, operations) = (None, None);
+        let (model, _) = build_model(self.spec, self.options, bug, operations, lessons).ok()?;
+        let ends_at_impossible_step = false;
+        let replayed = model.replay(&path.replay_path(), ends_at_impossible_step);
+        Some((model, replayed))
     }
 
     fn report(&self, end: &SearchEnd, violations: &[PathViolation]) -> Report {
         let mut report = self.run.report(end, self.properties(end, violations));
         report.from = self.prefix.as_ref().map(|prefix| prefix.name);
-        // Count the states that the searches for recovery paths have visited.
+        // This field counts the states that the queries of recovery properties have visited.
         report.states_on_ways = self.recoveries().map(RecoveryCheck::state_count).sum();
         report.never = self.unused_limits(end);
         if let Some(cache) = &self.model.cache {
             report.messages = cache.handled_kinds().into_values().collect();
         }
         // An undecided recovery property turns a valid verdict into an unknown one.
-        let undecided = self.recoveries().find(|recovery| recovery.open_count() > 0);
+        let undecided = self
+            .recoveries()
+            .find(|recovery| recovery.undecided_count() > 0);
         if let (Verdict::Valid, Some(recovery)) = (&report.verdict, undecided) {
-            let (name, open) = (recovery.property, recovery.open_count());
+            let (name, open) = (recovery.property, recovery.undecided_count());
             let why = format!("{name} could not be decided in {open} states");
             report.verdict = Verdict::Unknown(why);
         }
@@ -486,49 +528,62 @@ impl<'a> ClusterCheck<'a> {
         for (name, about) in self.judged_properties() {
             let violation = violations.iter().find(|it| it.broken.property == name);
             let recovery = self.recoveries().find(|it| it.property == name);
-            let is_open = recovery.is_some_and(|it| it.open_count() > 0);
+            let is_undecided = recovery.is_some_and(|it| it.undecided_count() > 0);
             let mut report = PropertyReport {
                 count: recovery.map(RecoveryCheck::query_count),
                 why: recovery
-                    .and_then(RecoveryCheck::first_open)
+                    .and_then(RecoveryCheck::first_undecided)
                     .map(str::to_owned),
-                ..PropertyReport::always(name, about, exhausted && !is_open)
+                ..PropertyReport::always(name, about, exhausted && !is_undecided)
             };
+
             // A property that nothing could have violated is reported as not tested.
-            let is_queried = recovery.is_none_or(|it| it.query_count() > 0);
-            if report.result == PropertyResult::Holds && !(is_queried && self.is_tested(name, end))
-            {
+            let has_applied = recovery.is_none_or(|it| it.query_count() > 0);
+            let is_tested = || has_applied && self.is_tested(name, end);
+            if report.result == PropertyResult::Holds && !is_tested() {
                 report.result = PropertyResult::NotTested;
             }
             if let Some(violation) = violation {
-                let path = self.describe_path(&violation.walk);
-                // The path begins with the prefix. `first` is the number of the first step after
-                // it.
-                let first = path.len() + 1 - violation.walk.steps.len();
-                let correct = self.replay_without_bug(&violation.walk);
-                let hint = find_hint(&self.model, &violation.walk, first, correct.as_ref());
-                let faults = name_faults(&self.model, self.spec, &violation.walk, first);
-                // Advice on ruling faults out is for a user's own mistake. A seeded bug is
-                // deliberate.
-                let faults = faults.filter(|_| self.run.bug.is_none());
-                report.hint = with_general_hints([hint, faults], self.spec, name);
-                report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
-                report.script = Some(self.script(&violation.walk));
+                self.add_counterexample(&mut report, violation);
             }
             reports.push(report);
         }
 
+        // A goal may be out of reach within these bounds. To tell, compare with the predefined
+        // searches that have the same settings and prefix, and no more nodes and timeouts than this
+        // search. If one of those must reach a goal, so must this search.
         let from = self.options.from.as_deref();
-        // The predefined searches with the same settings and start, and no larger budgets. This
-        // search must reach their goals.
         let comparable = self.spec.comparable_searches(&self.options.bounds, from);
         reports.extend(self.goals(end, exhausted, &comparable));
         reports.extend(self.action_goals(end, exhausted, &comparable));
         reports
     }
 
-    /// Reports the goals that the bounds allow. A missed goal counts as not tested if no comparable
-    /// search allows it, because it may be out of reach.
+    /// Marks a property as violated, and adds the path, the hints, and the script for `tribunal
+    /// replay`.
+    fn add_counterexample(&self, report: &mut PropertyReport, violation: &PathViolation) {
+        let replayed = &violation.replayed;
+        let path = self.describe_path(replayed);
+        let first_after_prefix = path.len() + 1 - replayed.steps.len();
+
+        let correct = self.replay_without_bug(replayed);
+        let hint = find_hint(&self.model, replayed, first_after_prefix, correct.as_ref());
+        let faults = name_faults(&self.model, self.spec, replayed, first_after_prefix);
+        // Advice on ruling faults out is for a user's own mistake. A seeded bug is deliberate.
+        let faults = faults.filter(|_| self.run.bug.is_none());
+        report.hint = with_general_hints([hint, faults], self.spec, violation.broken.property);
+
+        report.set_violation(violation.broken.why.clone(), path, violation.is_shortest);
+        report.script = Some(self.script(replayed));
+    }
+
+    /// Reports the goals. Each states the lowest bounds that it `needs`, such as one election.
+    ///
+    /// - If the bounds are lower than that, the goal is left out.
+    /// - If the goal was missed although a comparable search has these bounds too, it is not
+    ///   reached, which makes the verdict invalid. `may_lack_timeouts` and `may_lack_room` are the
+    ///   exceptions.
+    /// - Any other missed goal may be out of reach, so it is only not tested.
     fn goals(
         &self,
         end: &SearchEnd,
@@ -542,8 +597,8 @@ impl<'a> ClusterCheck<'a> {
             }
 
             let mut report = PropertyReport {
-                // Every search whose bounds meet a goal's `needs` must reach it. A goal without
-                // needs must only be reached by some search.
+                // This matters when the reports of several searches are merged. A goal without
+                // needs then counts as reached if any one search has reached it.
                 everywhere: !goal.needs.is_empty(),
                 ..PropertyReport::goal(goal.name, goal.about, *count, exhausted)
             };
@@ -558,23 +613,25 @@ impl<'a> ClusterCheck<'a> {
         reports
     }
 
-    /// Returns whether a default search allows more timeouts for a goal than this search does.
-    /// Default searches are those that a protocol gets if it defines none, and are marked
-    /// `is_on_request`. They are not tailored to the protocol, which may do nothing before an
-    /// election.
+    /// Returns whether this search may have too few timeouts for a goal.
+    ///
+    /// A protocol that defines no searches gets generic ones. They run only on request, because a
+    /// default check generates wider ones. Generic searches are not tailored to the protocol, which
+    /// may need several timeouts to elect a leader before it does anything. So a miss is excused if
+    /// any of them allows more timeouts than this search.
     fn may_lack_timeouts(&self, needs: &[(Limit, u8)]) -> bool {
         let timers = self.options.bounds.get(Limit::Timers);
-        let mut defaults = (self.spec.profiles)()
+        let mut generic = (self.spec.profiles)()
             .into_iter()
             .filter(|it| it.is_on_request);
-        defaults.any(|it| it.bounds.allows(needs) && it.bounds.get(Limit::Timers) > timers)
+        generic.any(|it| it.bounds.allows(needs) && it.bounds.get(Limit::Timers) > timers)
     }
 
-    /// Returns whether the system has default searches and the messages in flight are limited. A
-    /// broadcast of this protocol may not fit.
+    /// Returns whether the limit on the messages in flight may be too low for a goal. Generic
+    /// searches know nothing of the protocol's broadcasts, which may not fit.
     fn may_lack_room(&self) -> bool {
-        let has_defaults = || (self.spec.profiles)().iter().any(|it| it.is_on_request);
-        self.options.bounds.get(Limit::InFlight) > 0 && has_defaults()
+        let has_generic = || (self.spec.profiles)().iter().any(|it| it.is_on_request);
+        self.options.bounds.get(Limit::InFlight) > 0 && has_generic()
     }
 
     /// Returns whether anything happened that could have contradicted the property.
@@ -583,29 +640,31 @@ impl<'a> ClusterCheck<'a> {
         let check = properties.find(|property| property.name == name);
         match check.map(|property| property.check) {
             Some(CheckKind::History(check)) => {
-                // A history tests nothing without a result. Checks other than the order also need a
-                // refusal.
-                let [has_result, refused] = self.model.system.answer_flags();
-                has_result && (refused || check == HistoryCheck::Order)
+                // Linearizability needs a result that could be wrong, such as a read's. Fail Means
+                // Never also needs a request that a node has refused, or left with an unknown
+                // outcome.
+                let [has_result, has_failure] = self.model.system.answer_flags();
+                has_result && (has_failure || check == HistoryCheck::Order)
             }
             Some(CheckKind::Recoverable(_)) if self.model.recoveries.is_empty() => false,
-            // The system exempts some states from this property. It was tested only if a step was
-            // due in some state.
+            // No Stuck State is built in, so the system does not list it. If the system exempts
+            // some states from it, it was tested only if some state had work left.
             None if name == NO_STUCK_STATE && (self.spec.exemption)(name).is_some() => {
                 end.coverage.has_owed_step
             }
             _ => {
-                let has = |(limit, amount): &(Limit, u8)| {
+                // The prefix may have had an event that the bounds leave out.
+                let is_met = |(limit, amount): &(Limit, u8)| {
                     self.options.bounds.get(*limit) >= *amount || self.is_limit_used(end, *limit)
                 };
-                (self.spec.needs)(name).iter().all(has)
+                (self.spec.needs)(name).iter().all(is_met)
             }
         }
     }
 
     /// Returns whether an event of this kind happened, in the search or in its prefix.
     fn is_limit_used(&self, end: &SearchEnd, limit: Limit) -> bool {
-        // Operations follow a plan and spend no budget, so look at the counted events.
+        // `spent` lacks operations, because their bounds only set the length of the clients' plan.
         if let Limit::Operations | Limit::Reads = limit {
             return (end.coverage.most_events.iter()).any(|events| events.get(limit) > 0);
         }
@@ -614,7 +673,7 @@ impl<'a> ClusterCheck<'a> {
     }
 
     fn prefix_actions(&self) -> impl Iterator<Item = &Action> {
-        let steps = self.prefix.iter().flat_map(|prefix| &prefix.walk.steps);
+        let steps = self.prefix.iter().flat_map(|prefix| &prefix.played.steps);
         steps.map(|(_, action)| action)
     }
 
@@ -638,9 +697,10 @@ impl<'a> ClusterCheck<'a> {
     ) -> Vec<PropertyReport> {
         let count = |kind: ActionKind| {
             let actions = end.coverage.actions.iter();
-            // If the network is a set, every delivery leaves a copy, so it counts as a duplicate.
+            // If the network is a set, every delivery leaves a copy, so it was counted as a
+            // duplicate.
             let is_copy = |other| (kind, other) == (ActionKind::Deliver, ActionKind::Duplicate);
-            let is_meant = |other| other == kind || is_copy(other) && self.model.allows_set();
+            let is_meant = |other| other == kind || (is_copy(other) && self.model.allows_set());
             let searched = actions.filter(|(other, _)| is_meant(*other));
             let searched: u64 = searched.map(|(_, count)| *count).sum();
             let before = self.prefix_actions().filter(|action| action.kind() == kind);
@@ -671,33 +731,33 @@ impl<'a> ClusterCheck<'a> {
         let own = self.model.properties.iter().map(|it| (it.name, it.about));
         // With the reduction, dead messages are dropped and audited. Only without it can a search
         // deliver them, and check this property.
-        let judges_dead = self.model.judges_dead && !self.options.reductions.dead;
-        let dead = judges_dead.then_some(ABOUT_DEAD_MESSAGES);
+        let delivers_dead = self.model.checks_dead_messages && !self.options.reductions.dead;
+        let dead = delivers_dead.then_some(ABOUT_DEAD_MESSAGES);
         let mut all: Vec<_> = own.chain(BUILT_IN).chain(dead).collect();
-        all.retain(|(name, _)| self.model.may_break(name));
+        all.retain(|(name, _)| self.model.checks_property(name));
         all
     }
 
-    /// Returns the script of a path, with the prefix in front.
-    fn script(&self, walk: &StatePath) -> Script {
-        let mut script = self.model.script(walk);
+    /// Returns the inputs with which real processes repeat a path, with the prefix in front.
+    fn script(&self, path: &StatePath) -> Script {
+        let mut script = self.model.script(path);
         if let Some(prefix) = &self.prefix {
-            let before = prefix.model.script(&prefix.walk);
+            let before = prefix.model.script(&prefix.played);
             script.steps.splice(..0, before.steps);
         }
         script
     }
 
     pub(crate) fn prefix_steps(&self) -> Vec<PathStep> {
-        // Number the steps from 1, and mark them as part of the prefix.
-        let describe = |it: &PrefixRun| it.model.path_steps(&it.walk, 1, true);
+        let (first, is_prefix) = (1, true);
+        let describe = |it: &PrefixRun| it.model.path_steps(&it.played, first, is_prefix);
         self.prefix.as_ref().map_or(Vec::new(), describe)
     }
 
-    fn describe_path(&self, walk: &StatePath) -> Vec<PathStep> {
+    fn describe_path(&self, path: &StatePath) -> Vec<PathStep> {
         let mut steps = self.prefix_steps();
-        let first = steps.len() + 1;
-        steps.extend(self.model.path_steps(walk, first, false));
+        let (first, is_prefix) = (steps.len() + 1, false);
+        steps.extend(self.model.path_steps(path, first, is_prefix));
         steps
     }
 }
@@ -810,15 +870,15 @@ fn build_model(
     let names: Vec<_> = own.chain(BUILT_IN.map(|(name, _)| name)).collect();
     let only = known_property(options.property.as_deref(), spec.name, &names)?;
     let mut model = AnyModel::new(system, spec, settings, options.salt).judging_only(only);
-    model.judges_dead = lessons.judges_dead;
-    // Turn off the shortcuts that the properties could notice, given the parts of a state that they
-    // read.
+    model.checks_dead_messages = lessons.trusts_dead_messages;
+    // Turn off the reductions that the properties could notice, given the parts of a state that
+    // they read.
     let mut model = model.without_revealed(spec, lessons.read);
 
     let from = options.from.as_ref();
     let prefix = from.map(|it| run_prefix(&model, spec, it)).transpose()?;
     if let Some(prefix) = &prefix {
-        model.start = prefix.walk.end.clone();
+        model.start = prefix.played.end.clone();
     }
     Ok((model, prefix))
 }
@@ -829,10 +889,10 @@ fn run_prefix(model: &AnyModel, spec: &SystemSpec, name: &str) -> CheckResult<Pr
         let names: Vec<&str> = known.iter().map(|(name, _)| *name).collect();
         return Err(unknown_prefix(name, spec.name, &names));
     };
-    let (model, walk) = prefix::play_prefix(model, spec, &prefix)?;
+    let (model, played) = prefix::play_prefix(model, spec, &prefix)?;
     Ok(PrefixRun {
         name: prefix.name,
-        walk,
+        played,
         model,
     })
 }

@@ -1,5 +1,9 @@
-//! Counts the events that really happen on the paths of a search, such as crashes and elections.
-//! The bounds of a search only say how many may happen.
+//! Counts the events that really happen on the paths of a search, for the frontier in a check's
+//! report.
+//!
+//! The bounds only say how many events may happen. A search may allow 2 crashes and 2 writes,
+//! although no path has all four. If its paths have at most (2 crashes, 1 write) or (1 crash,
+//! 2 writes), the frontier must name these two combinations.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +12,7 @@ use crate::state::clients::Stage;
 use crate::state::cluster::AnyCluster;
 use crate::steps::model::AnyModel;
 
-/// The number of events of each kind on one path.
+/// The number of events of each kind on one path. A `Limit` names a kind of event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct EventCounts([u8; Limit::ALL.len()]);
 
@@ -47,20 +51,21 @@ impl MostEvents {
         self.0.iter()
     }
 
-    /// Returns the bounds of a search once for each path, lowered to the events of that path.
+    /// Returns a copy of the search's `bounds` for each maximal path, with the path's counts in
+    /// place of the limits.
     ///
-    /// States do not count events with an unlimited bound. `spent` has the kinds of events that
-    /// happened anywhere in the search. An unlimited bound stays unlimited if its kind is among
-    /// them.
-    pub(crate) fn lower(&self, bounds: Bounds, spent: &[Limit]) -> Vec<Bounds> {
+    /// States do not count events with an unlimited bound. Such a bound stays unlimited if its kind
+    /// is among those that `happened` anywhere in the search.
+    pub(crate) fn to_bounds(&self, bounds: Bounds, happened: &[Limit]) -> Vec<Bounds> {
         let mut paths = self.0.clone();
         // Threads find the paths in any order, so sort them for a stable result.
         paths.sort_by_key(|counts| counts.0);
 
         let lowered = |counts: EventCounts| {
+            // `InFlight` limits the size of the network, and counts no events.
             let events = Limit::ALL.into_iter().filter(|it| *it != Limit::InFlight);
             events.fold(bounds, |lowered, limit| {
-                let is_any = limit.is_unlimited(bounds.get(limit)) && spent.contains(&limit);
+                let is_any = limit.is_unlimited(bounds.get(limit)) && happened.contains(&limit);
                 lowered.with(limit, if is_any { ANY } else { counts.get(limit) })
             })
         };
@@ -69,12 +74,15 @@ impl MostEvents {
 }
 
 impl AnyModel {
-    /// Counts the events on the path to a state. In a prefix, only the requests count, as in the
-    /// bounds.
+    /// Counts the events on the path to a state.
+    ///
+    /// A state has a budget for each kind of event, which counts down from the bound. The budgets
+    /// are refilled after a prefix, so its events do not count. Its operations do, because the
+    /// state keeps them, and they use up the bounds too.
     #[inline]
-    pub(crate) fn events_before(&self, state: &AnyCluster) -> EventCounts {
-        // A node that waits for a free choice is in the middle of a step, and may yet refuse a
-        // request. Count nothing here; the state after the choice is counted.
+    pub(crate) fn events_on_path(&self, state: &AnyCluster) -> EventCounts {
+        // A handler may pause for a nondeterministic choice, of which the search tries every case.
+        // It may yet refuse its request, so count nothing until the state after the choice.
         if self.undecided_node(state).is_some() {
             return EventCounts([0; Limit::ALL.len()]);
         }
@@ -82,7 +90,8 @@ impl AnyModel {
         let spent = |limit: Limit| self.settings.bounds.get(limit) - state.budget.left(limit);
         let mut counts = Limit::ALL.map(spent);
 
-        // Operations follow a plan, and spend no budget. A refused operation has tested nothing.
+        // Operations have no budget. Clients work through a fixed list, the plan, and the state has
+        // the progress of each entry. A refused operation has tested nothing, so it does not count.
         for (progress, planned) in state.ops().iter().zip(&*self.plan) {
             let limit = if planned.read {
                 Limit::Reads

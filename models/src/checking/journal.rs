@@ -1,9 +1,11 @@
-//! Saves the outcomes of finished searches in a file, so that a restarted check need not repeat
-//! them.
+//! Saves the outcomes of finished searches in a file, so that a check that is interrupted and
+//! started again need not repeat them.
 //!
 //! The same program gets the same outcome from the same search. So a check that reads the outcomes
-//! from the file chooses the same further searches, and has the same report. A violation is not
-//! saved: its search runs again.
+//! from the file chooses the same further searches, and has the same report.
+//!
+//! The file has no room for counterexamples, so a search that violates a property is not saved, and
+//! runs again. A search that is invalid because it missed a goal is saved.
 //!
 //! The file begins with the build of the program. Each record after that has its length and its
 //! hash, so a truncated record is detected and dropped.
@@ -35,47 +37,56 @@ pub struct SearchJournal {
     earlier: BTreeMap<String, SavedOutcome>,
 }
 
-/// A search outcome as the file stores it. The strings borrow from the content of the file, which
-/// is never freed.
+/// A search outcome as the file stores it. Its fields are copies of those with the same names in
+/// `Report`, `Omissions` and `SearchOutcome`, with enums stored by name. The strings borrow from
+/// the content of the file, which is never freed.
 #[derive(Clone, Serialize, Deserialize)]
 struct SavedOutcome {
     /// The reason for an unknown verdict. Other verdicts follow from the properties.
     unknown: Option<String>,
+
+    // From `Report`.
+    /// The name of the prefix.
     from: Option<&'static str>,
     states_generated: u64,
     states_unique: u64,
-    /// The number of states that the searches for recovery paths have visited.
+    /// The further states that were visited to check liveness properties.
     states_on_ways: u64,
     depth: u64,
     time: Duration,
     is_cut_short: bool,
     memory_peak: Option<u64>,
     limits_hit: Vec<&'static str>,
+    /// The kinds of events that never happened.
     never: Vec<&'static str>,
     actions: Vec<(&'static str, u64)>,
     properties: Vec<SavedProperty>,
+    /// The kinds of messages, and whether any node reacted to each.
     messages: Vec<(String, bool)>,
+
+    // From `Omissions`, which lists what the search has left out.
     own_bound: Option<&'static str>,
     unsearched: Option<&'static str>,
     on_request: Vec<&'static str>,
     reductions: Vec<&'static str>,
     asymmetry: Option<String>,
+
+    // From `SearchOutcome`: measurements for the frontier, and for choosing the next searches.
     reached: Vec<Bounds>,
-    /// A property that was violated only after dozens of duplicates or crashes, and not reported.
     dismissed: Option<&'static str>,
-    /// The extra states that slow steps are charged against the budget.
     surcharge: u64,
-    /// The bit sets of features, such as a crash and a read, that occurred together in one state.
     meetings: Vec<u64>,
     step_kinds: u32,
 }
 
+/// A `PropertyReport` without a counterexample.
 #[derive(Clone, Serialize, Deserialize)]
 struct SavedProperty {
     name: &'static str,
     about: &'static str,
     is_goal: bool,
     result: &'static str,
+    /// True if each search with sufficient bounds must reach the goal, rather than any one search.
     everywhere: bool,
     count: Option<u64>,
     action: Option<&'static str>,
@@ -142,9 +153,8 @@ impl SearchJournal {
     ) -> CheckResult<SearchOutcome> {
         let key = key_of(system, options, extras);
         if let Some(saved) = self.earlier.get(&key) {
-            return Ok(saved
-                .clone()
-                .restore(Report::without_searches(system, options)));
+            let empty = Report::without_searches(system, options);
+            return Ok(saved.clone().restore(empty));
         }
 
         let outcome = system.search(options, extras, progress)?;
@@ -187,6 +197,7 @@ fn key_of(system: &dyn System, options: &CheckOptions, extras: &SearchExtras) ->
         ..options.clone()
     };
     let text = format!("{} {unlimited:?} {extras:?}", system.name());
+    // Two hashes with different salts make a key of 128 bits.
     format!(
         "{:016x}{:016x}",
         content_hash(0, &text),
@@ -244,6 +255,7 @@ impl SavedOutcome {
         let limits = |names: Vec<&str>| names.into_iter().filter_map(Limit::named).collect();
         let action = |(name, count)| Some((ActionKind::named(name)?, count));
         let properties = Vec::from_iter(self.properties.into_iter().map(SavedProperty::restore));
+        // Violations are never saved, so `is_refuted` can only mean a missed goal here.
         let verdict = match self.unknown {
             Some(why) => Verdict::Unknown(why),
             None if properties.iter().any(PropertyReport::is_refuted) => Verdict::Invalid,
@@ -276,9 +288,8 @@ impl SavedOutcome {
         };
         SearchOutcome {
             report,
-            // A search that was cut short is only saved if it was too large, so `is_too_large`
-            // below follows from `is_cut_short`.
             omissions,
+            // A search that was cut short is only saved if it was too large.
             is_too_large: self.is_cut_short,
             reached: self.reached,
             dismissed: self.dismissed,
@@ -319,6 +330,7 @@ impl SavedProperty {
             count: self.count,
             action: self.action.and_then(ActionKind::named),
             why: self.why,
+            // The last argument only sets `result`, which is replaced above.
             ..PropertyReport::always(self.name, self.about, false)
         }
     }

@@ -1,8 +1,17 @@
 //! Judges the states of a search: evaluates the system's properties and goals in each.
 //!
-//! A state is judged once, when it is expanded. Its predecessor was judged before, and states with
-//! a violation are never expanded. So only the nodes that the last action touched need to be
-//! judged, if the system vouches that a check of nodes reads no other nodes.
+//! A property reads one node, a pair of nodes, or the whole cluster. Evaluating all of them in
+//! millions of states is slow, so two things are skipped:
+//!
+//! - Many states differ only in their messages in flight and in the events that their bounds still
+//!   allow. The rest of a state is its *core*. If the properties have read only the core, its
+//!   verdict is cached (`engine/cluster.rs`).
+//! - A state's predecessor was judged before, and was valid, or it would not have been expanded. So
+//!   only the nodes that the last action *touched* need to be judged. That requires the system to
+//!   *vouch* that a property of nodes reads no other nodes.
+//!
+//! Properties of single steps and of the clients' history are checked during a step, which leaves
+//! its violation in `state.broken`.
 
 use tribunal_machine::NodeId;
 
@@ -17,8 +26,8 @@ use crate::steps::model::AnyModel;
 pub const NO_PANIC: &str = "No Panic";
 /// The property that a step is possible whenever one is due.
 pub const NO_STUCK_STATE: &str = "No Stuck State";
-/// The property that messages which the system declares dead have no effect. It is only checked if
-/// they stay in the network.
+/// The property that a message has no effect once the system declares it *dead*, or harmless
+/// forever. A search usually drops such messages, and checks this only if it keeps them.
 pub const DEAD_MESSAGES: &str = "Dead Messages Have No Effect";
 
 /// The names and descriptions of the properties that every check judges.
@@ -36,22 +45,22 @@ pub(crate) const ABOUT_DEAD_MESSAGES: (&str, &str) = (
 
 impl AnyModel {
     /// Judges a state and updates the counters. Returns whether the state is valid.
-    pub(crate) fn visit(&self, state: &AnyCluster) -> bool {
+    pub(crate) fn judge_and_count(&self, state: &AnyCluster) -> bool {
         // The search is ending anyway. `false` would report a violation.
         if self.is_stopped() {
             return true;
         }
+        // Both branches also count the events on the path, such as crashes, for the report.
         let verdict = match self.thread_cache() {
-            // The core is the state without its network and budgets. Its hash is the key of the
-            // cache.
             Some(mut cache) => self.cached_verdict(&mut cache, state, StateHash::core(state)),
             None => {
-                self.stats.note_events(self.events_before(state));
-                self.evaluate(state).0
+                self.stats.note_events(self.events_on_path(state));
+                let (verdict, _can_cache) = self.evaluate(state);
+                verdict
             }
         };
         self.stats.count_state(verdict.goals);
-        // Count the recovery properties that applied to this state, for the report.
+        // Count the liveness properties that applied to this state, for the report.
         self.count_queries(verdict);
         verdict.is_valid
     }
@@ -67,8 +76,8 @@ impl AnyModel {
         self.judge_all(state, |_| true)
     }
 
-    /// Like [`AnyModel::judge`], but without the recovery properties. Those are costly: each
-    /// searches for a path without faults from this state to a good one.
+    /// Like [`AnyModel::judge`], but without the liveness properties (`Recoverable`). They are
+    /// costly: each searches for a path without faults from this state to a good one.
     pub(crate) fn judge_invariants(&self, state: &AnyCluster) -> Option<Violation> {
         self.judge_all(state, |check| !matches!(check, CheckKind::Recoverable(_)))
     }
@@ -100,7 +109,7 @@ impl AnyModel {
     /// Evaluates the property at `index` in a state.
     pub(crate) fn judge_one(&self, index: usize, state: &AnyCluster) -> Option<Violation> {
         let property = &self.properties[index];
-        if !self.may_break(property.name) {
+        if !self.checks_property(property.name) {
             return None;
         }
         let system = &self.system;
@@ -112,8 +121,8 @@ impl AnyModel {
                 return recovery.judge(state, || self.is_stopped());
             }
             CheckKind::Cluster => system.judge(property.index, state, &[]).err(),
-            // A check of one node also reads the ghost. So `needs_check` is true if the last action
-            // changed either.
+            // A property of one node may also read the *ghost*, the system's record of past events.
+            // So `needs_check` is true if the last action changed the node or the ghost.
             CheckKind::Node => state
                 .nodes()
                 .filter(|node| !self.is_vouched_for || state.needs_check(*node))
@@ -140,24 +149,28 @@ impl AnyModel {
         let Some(cache) = &self.cache else {
             return judge();
         };
+        // The cache stores each distinct state of a node once, and `number` identifies it.
         let [one, other] = [a, b].map(|node| (node, state.node(node).number()));
-        cache.pairs.get((one, other), index as u32, judge)
+        cache.valid_pairs.get((one, other), index as u32, judge)
     }
 
-    /// Returns whether this search checks the property.
-    pub(crate) fn may_break(&self, property: &'static str) -> bool {
+    /// Returns whether this search checks the property. `--property` restricts it to `only` one.
+    pub(crate) fn checks_property(&self, property: &'static str) -> bool {
         self.only.is_none_or(|only| only == property)
     }
 }
 
-/// The way in which a check of a history treats failed operations and real time.
+/// The way in which a check of the clients' whole history treats failed operations and real time
+/// (`erased/typed/observe.rs`). Comparing the modes shows which property a history violates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryMode {
-    /// Leave out failed operations. This verifies [`crate::clients::History::is_linearizable`].
+    /// Linearizability: leave out failed operations. This verifies
+    /// [`crate::clients::History::is_linearizable`].
     Strict,
-    /// Treat failed operations as still open, so that they may have taken effect.
+    /// Treat failed operations as still open. If only this explains a history, one of them took
+    /// effect.
     FailedAreOpen,
-    /// Leave out failed operations and ignore real-time order.
+    /// Serializability: leave out failed operations, and ignore real-time order.
     Timeless,
 }
 

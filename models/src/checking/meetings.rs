@@ -1,8 +1,13 @@
-//! Records what happens in a *generated search*, which a check builds by adding features to a small
-//! search. A *feature* is a setting or a kind of event, such as a crash.
+//! Measures what a search has covered, so that a default check can choose its next searches.
 //!
-//! The record has the features that occur together in one state (a *meeting*), and the kinds of
-//! steps that are taken. The generator uses this to choose further searches.
+//! The check's *generator* builds searches by adding *features* to a small one. A feature is a kind
+//! of event (a `Limit`), such as a crash, or a setting. This file records two things:
+//!
+//! - The *meetings*: features that occur together on one path. The bounds may allow a crash and a
+//!   read although no path has both. The generator reports such pairs, and may add searches for
+//!   them.
+//! - The number of different *kinds of steps*. A search with many writes but no election has few
+//!   kinds, and finds nothing new. The generator prefers to widen searches that have many.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +31,8 @@ pub(crate) struct Meetings {
     sets: Mutex<Vec<u64>>,
     /// The hashes of the kinds of steps.
     step_kinds: Mutex<FxHashSet<u64>>,
-    /// The reactions that this thread has already recorded, so that it can skip the lock.
+    /// The *reactions* that this thread has already recorded, so that it can skip the lock. A
+    /// reaction is a node's new state and its outputs after one input.
     noted: FactCache,
 }
 
@@ -50,12 +56,11 @@ impl Meetings {
 
     /// Records the kind of a step that the search takes.
     pub(crate) fn note_step(&self, state: &AnyCluster, action: &Action) {
-        // Only interned reactions have numbers.
-        let reaction = action
-            .reaction
-            .as_ref()
-            .filter(|it| it.content_hash().is_some());
-        if let Some(reaction) = reaction {
+        // A search with a cache stores each reaction once, with a hash and a number. Generated
+        // searches have a cache by default, and without one no kinds are recorded.
+        let reaction = action.reaction.as_ref();
+        let cached = reaction.filter(|it| it.content_hash().is_some());
+        if let Some(reaction) = cached {
             let note = || self.step_kinds.lock().insert(step_kind(state, action));
             // Run `note` only if this thread has not seen the reaction recently.
             self.noted.get((), reaction.number(), note);
@@ -63,7 +68,11 @@ impl Meetings {
     }
 
     /// Records which watched features occur together in a state.
-    pub(crate) fn note(&self, model: &AnyModel, state: &AnyCluster) {
+    ///
+    /// A feature occurs if its events have happened on the path, and the system agrees that it
+    /// `shows` an effect. For a setting, these are the events that it needs. For example, a system
+    /// may count a setting for leases only once a node holds a lease.
+    pub(crate) fn note_state(&self, model: &AnyModel, state: &AnyCluster) {
         let mut occurring = 0;
         for feature in &self.watched {
             let mut events = feature.events.iter();
@@ -87,10 +96,12 @@ impl Meetings {
 /// feature that is watched.
 fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
     if !matches!(limit, Limit::Operations | Limit::Reads) {
+        // The state's budget counts down from the bound.
         return model.settings.bounds.get(limit) - state.budget.left(limit);
     }
 
-    // Operations follow a plan, and spend no budget.
+    // Operations have no budget. Clients work through a fixed list, the plan. Count its entries
+    // that were requested after the prefix.
     let is_counted = |index: &usize| {
         let is_invoked = state.ops()[*index].attempts > model.start.ops()[*index].attempts;
         is_invoked && model.plan[*index].read == (limit == Limit::Reads)
@@ -98,30 +109,34 @@ fn event_count(model: &AnyModel, state: &AnyCluster, limit: Limit) -> u8 {
     (0..model.plan.len()).filter(is_counted).count() as u8
 }
 
+/// The kind of all steps that are not told apart.
+const OTHER_STEP: u64 = 0;
+
 /// Classifies a step by what an observer could see without knowing the protocol: the kind of input,
 /// the kinds of outputs, and the timers before and after. A node that steps down differs in these
 /// from a node that only votes, but the hundredth write does not differ from the first.
 fn step_kind(state: &AnyCluster, action: &Action) -> u64 {
     let Some(outcome) = action.outcome() else {
-        return 0;
+        return OTHER_STEP;
     };
     let before = state.node(outcome.id);
     let input = match action.step {
         ModelStep::Deliver { slot, .. } => Some(state.network.at(slot).kind),
         // A timeout that leaves its node unchanged only resends something.
-        ModelStep::Expire { .. } if before == outcome.node => return 0,
+        ModelStep::Expire { .. } if before == outcome.node => return OTHER_STEP,
         ModelStep::Expire { timer, .. } => Some(content_hash(0, &timer)),
         ModelStep::Request { .. } => None,
+        // The node takes one case of a nondeterministic choice.
         ModelStep::Choose { case, .. } => Some(case.into()),
         // Faults and disk writes need no kinds. The generator has separate factors for them when it
         // estimates the cost of a search.
-        _ => return 0,
+        _ => return OTHER_STEP,
     };
 
     let timers = |node: &AnyNode| Vec::from_iter(node.timers.iter().map(|it| it.name));
     let change = (timers(before), timers(outcome.node), before == outcome.node);
     let sent = BTreeSet::from_iter(action.sent().map(|it| it.kind));
-    let answers = outcome.left.iter().filter_map(AnyOutput::answer);
+    let answers = outcome.outputs.iter().filter_map(AnyOutput::answer);
     let answers = BTreeSet::from_iter(answers.map(|it| (it.is_ok, it.refuses)));
     content_hash(0, &(input, change, sent, answers))
 }

@@ -1,51 +1,57 @@
-//! Checks [`crate::system::Recovery`]: can a cluster reach its target from a state once faults
-//! stop?
+//! Checks a liveness property ([`crate::system::Recovery`]): can the cluster still reach a
+//! *target*, such as a state with a leader, once faults stop?
 //!
-//! The property is checked in every state that the search visits, so a state without a recovery
-//! path gets an ordinary path as its counterexample. Each such *query* is a separate search for one
-//! recovery path. A query ends at the first state known to have a path, and remembers its findings,
-//! so the queries from millions of states expand each state only once.
+//! The main search asks that in every state that it visits, so a state that cannot recover gets an
+//! ordinary path as its counterexample. Each such *query* is a separate search for one *recovery
+//! path*. A query ends at the first state known to have a path, and remembers its findings, so the
+//! queries from millions of states expand each state only once.
 //!
-//! The budget of a query grows step by step. [`calm`] tries the paths on which all messages arrive
-//! and all writes complete before each timeout, with ever more timeouts. If it finds none,
-//! [`exhaustive`] tries all paths with one timeout of each kind, then two, up to the *grant*: the
-//! bounds that the property allows a recovery. Only the exhaustive search can refute a property.
+//! A query tries the cheap way first:
+//!
+//! 1. [`calm`] tries the paths on which all messages arrive and all disk writes complete before
+//!    each timeout. It may use any number of timeouts. It can find a path, but not exclude one.
+//! 2. [`exhaustive`] tries all paths with one timeout of each kind, then two, up to the *grant*:
+//!    the bounds that the property states for a recovery. If it finds no path either, the property
+//!    is violated.
+//!
+//! So the grant only limits the effort for a refutation. A calm path counts even if it is longer.
+//!
+//! A property can also forbid a path, if `Recovery::exists` is false. Only the exhaustive search
+//! runs then.
+//!
+//! A query stays *undecided* if it reaches its limit on states, or the system's own bound
+//! (`ModelSystem::is_beyond`, counted from the start of the path). The verdict is then unknown.
 //!
 //! # Steps of a recovery path
 //!
-//! Deliveries, timer expiries, completed persists, client requests, session reports and clock
-//! ticks, with budgets of their own. There are no crashes, broken sessions, duplicates, losses,
-//! lost responses or operator requests. For a property of the final state, there are no client
+//! Messages arrive, timers expire, disk writes complete, clients send requests, nodes learn of
+//! their connections, and clocks tick. There are no crashes, broken connections, duplicates,
+//! losses, lost responses or operator requests, and no limit on the messages in flight. A property
+//! *of the end* describes the state after the clients have stopped too, so its paths have no
 //! requests either.
 //!
 //! # Why reductions stay sound
 //!
-//! These arguments apply to a system that *vouches* for them, by setting `VOUCHES_FOR_REDUCTIONS`.
-//! Any other system gets only the shortcuts that its conditions cannot notice
-//! ([`crate::reductions::shortcuts`]). A network of lossy links is a *bag* of unordered messages.
-//! With sessions, it has a *lane*, an ordered queue, for each link.
+//! The main search skips states by the `Reductions` below, so they get no query. These arguments
+//! apply to a system that sets `VOUCHES_FOR_REDUCTIONS`. Any other system gets only the reductions
+//! that its property cannot notice ([`crate::reductions::shortcuts`]).
 //!
-//! - *loss*: an undelivered message represents a lost one, but a recovery path could still deliver
-//!   it. So each path starts with an empty bag. Of all states that differ only in lost messages,
-//!   this one has the fewest paths, because messages in a bag may simply stay there. Sessions lose
-//!   messages only by breaking, which is an action, so their lanes stay as they are. So do the
-//!   messages of reliable links.
-//! - *no_ops*, *dead*: a delivery without an effect only removes a message from a bag, and nothing
-//!   waits for that.
-//! - *timers*: an expiry without an effect only spends budget, and recovery paths have their own.
-//! - *at_once* completes a persist in the step that requested it, and so skips the state in which
-//!   the node still waits. From that state, a recovery path could complete the persist too, and a
-//!   crash there equals one before the step. So it is enough to judge the later state, provided
-//!   that a completing persist never makes `Recovery::from` false.
-//! - *symmetry*: only one of several states that differ in node names is judged, so the property
-//!   must not depend on names.
-//!
-//! A property can also forbid a path, if `Recovery::exists` is false. Its queries start with an
-//! empty bag like all others, so it is not judged with messages in flight.
-//!
-//! Recovery paths ignore the bound on messages in flight. If the system stops a search
-//! (`ModelSystem::is_beyond`, counted from the start of the path), a path is neither found nor
-//! excluded, and the property stays unknown. The same holds at the limit on states.
+//! - `loss` has no step that loses a message, because a message that is never delivered represents
+//!   a lost one. But a recovery path could still deliver it. So with lossy links, each query starts
+//!   with an empty network. That is the worst case, because a path need not deliver any message.
+//!   Other links lose messages only in explicit steps, so their messages stay. A property that
+//!   forbids a path starts with an empty network too, so it is not judged with messages in flight.
+//! - `no_ops` and `dead` skip deliveries that have no effect. Such a delivery only removes a
+//!   message from an unordered network, and nothing waits for that.
+//! - `timers` skips expiries that have no effect. They only use up the bounds of the main search,
+//!   and recovery paths have their own.
+//! - `at_once` completes a disk write in the step that requested it, and so skips the state in
+//!   which the node waits. From that state, a recovery path could complete the write too. A crash
+//!   there loses the write, and so leads to the same node as a crash before the step. So it is
+//!   enough to judge the state after the write, provided that a completing write never makes
+//!   `Recovery::from` false.
+//! - `symmetry` judges only one of several states that differ in node names, so the property must
+//!   not depend on names.
 
 mod calm;
 mod exhaustive;
@@ -86,9 +92,10 @@ const ZERO_LIMITS: [Limit; 8] = [
 /// work. After that, the property stays undecided in every state that is not known to recover.
 const UNDECIDED_STATES_MAX: u64 = 4_000_000;
 
-/// The number of states that calm searches may waste before calm paths are tried last. It equals a
-/// few whole searches. A system may need other orders of steps than the calm order.
-const FUTILE_STATES_MAX: u64 = 200_000;
+/// The number of states that calm searches may spend on missing a path that exists. After that, the
+/// exhaustive search comes first, because this system seems to need other orders of steps. The
+/// number equals a few whole calm searches.
+const MISSED_CALM_STATES_MAX: u64 = 200_000;
 
 /// The number of states that a query may take for free. A costlier query counts towards the limit
 /// of the main search, because a few thousand of them could take minutes and all memory. Most
@@ -98,37 +105,40 @@ const FREE_STATES_MAX: u64 = 300;
 /// The check of one recovery property, with the findings that all its queries share.
 pub(crate) struct RecoveryCheck {
     pub(crate) property: &'static str,
+    /// The property's index among those of the system.
     index: usize,
     rules: RecoveryRules,
     /// The model of recovery paths, which has the grant as its bounds and no faults.
     model: AnyModel,
-    /// True if the queried states come from the same cache as `model`, so that their nodes and
-    /// messages need not be interned again.
-    is_own: bool,
+    /// True if the queried states point to the nodes and messages in the cache of `model`.
+    /// Otherwise, each state must be copied into that cache first.
+    shares_cache: bool,
     /// For the hash of each decided state, whether a recovery path exists.
     known: Arc<ShardedMap<bool>>,
     /// The verdicts of the start states without a calm path. The search for a shorter
     /// counterexample asks for them repeatedly.
     hard_cases: Arc<ShardedMap<PathVerdict>>,
     queries: AtomicU64,
-    /// The number of queries that stayed undecided.
-    open: AtomicU64,
-    /// The number of states in the queries that ended undecided.
-    wasted: AtomicU64,
-    /// The number of states in the calm searches that missed an existing path.
-    futile: AtomicU64,
-    /// The number of states of costly queries that the main search has not counted yet.
-    unpaid: AtomicU64,
-    /// The parts of states that the property's conditions have read.
+    undecided_queries: AtomicU64,
+    /// The states in undecided queries. See `UNDECIDED_STATES_MAX`.
+    undecided_states: AtomicU64,
+    /// The states in calm searches that missed an existing path. See `MISSED_CALM_STATES_MAX`.
+    missed_calm_states: AtomicU64,
+    /// The states of costly queries that the main search has not counted yet. See
+    /// `FREE_STATES_MAX`.
+    uncharged_states: AtomicU64,
+    /// The parts of states that the property has read. The main search must not skip states that
+    /// differ in these parts.
     read: AtomicU16,
     /// A description of the first state that stayed undecided.
-    first_open: OnceLock<String>,
+    first_undecided: OnceLock<String>,
 }
 
 /// The part of a recovery check that a checkpoint stores.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct SavedRecovery {
     queries: u64,
+    /// The number of undecided queries.
     open: u64,
     known: Vec<(u64, bool)>,
 }
@@ -140,15 +150,15 @@ pub(crate) enum PathVerdict {
     Skipped,
     Holds,
     Violated,
-    /// The query was cut short, so the property is undecided.
-    Open,
+    /// The query was cut short.
+    Undecided,
 }
 
 impl AnyModel {
     /// Adds a check for each recovery property that the search judges.
     pub(crate) fn with_recoveries(mut self, spec: &SystemSpec, bug: Option<&'static str>) -> Self {
         let check = |property: &AnyProperty| match property.check {
-            CheckKind::Recoverable(rules) if self.may_break(property.name) => {
+            CheckKind::Recoverable(rules) if self.checks_property(property.name) => {
                 let bounds = path_bounds(rules, self.settings.bounds);
                 let mut model = self.with_bounds(bounds, (spec.build)(&bounds, bug));
                 model.only = Some(property.name);
@@ -157,16 +167,16 @@ impl AnyModel {
                     index: property.index,
                     rules,
                     model,
-                    is_own: true,
+                    shares_cache: true,
                     known: Arc::new(ShardedMap::new()),
                     hard_cases: Arc::new(ShardedMap::new()),
-                    wasted: AtomicU64::new(0),
-                    futile: AtomicU64::new(0),
-                    unpaid: AtomicU64::new(0),
+                    undecided_states: AtomicU64::new(0),
+                    missed_calm_states: AtomicU64::new(0),
+                    uncharged_states: AtomicU64::new(0),
                     read: AtomicU16::new(0),
-                    first_open: OnceLock::new(),
+                    first_undecided: OnceLock::new(),
                     queries: AtomicU64::new(0),
-                    open: AtomicU64::new(0),
+                    undecided_queries: AtomicU64::new(0),
                 }))
             }
             _ => None,
@@ -184,21 +194,22 @@ fn path_bounds(rules: RecoveryRules, bounds: Bounds) -> Bounds {
 }
 
 impl RecoveryCheck {
-    /// Returns a copy for states without a cache. It shares the known results, because excluding a
-    /// path can take minutes.
+    /// Returns a copy for `AnyModel::uncached`, which replays a counterexample without the search's
+    /// cache of nodes and steps. The copy shares the known results, because excluding a path can
+    /// take minutes.
     pub(crate) fn uncached(&self) -> Self {
         RecoveryCheck {
             model: self.model.clone(),
-            is_own: false,
+            shares_cache: false,
             known: Arc::clone(&self.known),
             hard_cases: Arc::clone(&self.hard_cases),
-            wasted: AtomicU64::new(0),
-            futile: AtomicU64::new(0),
-            unpaid: AtomicU64::new(0),
+            undecided_states: AtomicU64::new(0),
+            missed_calm_states: AtomicU64::new(0),
+            uncharged_states: AtomicU64::new(0),
             read: AtomicU16::new(0),
-            first_open: OnceLock::new(),
+            first_undecided: OnceLock::new(),
             queries: AtomicU64::new(0),
-            open: AtomicU64::new(0),
+            undecided_queries: AtomicU64::new(0),
             ..*self
         }
     }
@@ -207,33 +218,34 @@ impl RecoveryCheck {
         self.queries.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn open_count(&self) -> u64 {
-        self.open.load(Ordering::Relaxed)
+    pub(crate) fn undecided_count(&self) -> u64 {
+        self.undecided_queries.load(Ordering::Relaxed)
     }
 
     pub(crate) fn save(&self) -> SavedRecovery {
         SavedRecovery {
             queries: self.query_count(),
-            open: self.open_count(),
+            open: self.undecided_count(),
             known: self.known.to_vec(),
         }
     }
 
     pub(crate) fn resume(&self, saved: SavedRecovery) {
         self.queries.store(saved.queries, Ordering::Relaxed);
-        self.open.store(saved.open, Ordering::Relaxed);
-        for (hash, is_there) in saved.known {
-            self.known.insert(hash, is_there);
+        self.undecided_queries.store(saved.open, Ordering::Relaxed);
+        for (hash, has_path) in saved.known {
+            self.known.insert(hash, has_path);
         }
     }
 
+    /// The number of states that the queries have visited, for the report.
     pub(crate) fn state_count(&self) -> u64 {
-        self.known.len() as u64 + self.wasted.load(Ordering::Relaxed)
+        self.known.len() as u64 + self.undecided_states.load(Ordering::Relaxed)
     }
 
     /// Describes the nodes of the first undecided state, one per line.
-    pub(crate) fn first_open(&self) -> Option<&str> {
-        self.first_open.get().map(String::as_str)
+    pub(crate) fn first_undecided(&self) -> Option<&str> {
+        self.first_undecided.get().map(String::as_str)
     }
 
     /// Runs and counts a query. Returns the violation, if there is one.
@@ -252,34 +264,33 @@ impl RecoveryCheck {
     /// Searches for a path from a state. The caller counts it with [`RecoveryCheck::count_query`].
     pub(crate) fn query(&self, state: &AnyCluster, is_stopped: impl Fn() -> bool) -> PathVerdict {
         let start = self.start_state(state);
-        if !self.ask(|| self.model.system.is_from(self.index, &start)) {
+        if !self.evaluate_condition(|| self.model.system.is_recovery_start(self.index, &start)) {
             return PathVerdict::Skipped;
         }
         let hash = state_hash(&start);
         match self.known.get(hash) {
-            Some(true) => return self.verdict(true),
-            Some(false) if !self.rules.exists => return self.verdict(false),
-            // No path exists within the grant, but a calm path may go beyond the grant.
-            Some(false) | None => {}
+            Some(has_path) if has_path || !self.rules.exists => return self.verdict(has_path),
+            // If no path exists within the grant, a longer calm path may still exist.
+            Some(_) | None => {}
         }
 
         let known = self.hard_cases.get(hash);
         let Some(verdict) = known.or_else(|| self.search(&start, hash, &is_stopped)) else {
-            return PathVerdict::Open;
+            return PathVerdict::Undecided;
         };
-        if verdict == PathVerdict::Open {
-            self.open.fetch_add(1, Ordering::Relaxed);
-            self.first_open.get_or_init(|| self.describe(state));
+        if verdict == PathVerdict::Undecided {
+            self.undecided_queries.fetch_add(1, Ordering::Relaxed);
+            self.first_undecided.get_or_init(|| self.describe(state));
         }
         verdict
     }
 
     fn is_target(&self, state: &AnyCluster) -> bool {
-        self.ask(|| self.model.system.is_to(self.index, state))
+        self.evaluate_condition(|| self.model.system.is_recovery_target(self.index, state))
     }
 
     /// Evaluates one of the property's conditions, and records which parts of the state it reads.
-    fn ask(&self, condition: impl FnOnce() -> bool) -> bool {
+    fn evaluate_condition(&self, condition: impl FnOnce() -> bool) -> bool {
         let (holds, read) = track_reads(condition);
         // Threads share the set, so the usual case only reads it.
         if read.0 & !self.read.load(Ordering::Relaxed) != 0 {
@@ -301,30 +312,34 @@ impl RecoveryCheck {
         PathVerdict::Violated
     }
 
-    /// Searches for a path, first among the calm paths and then among all. Returns `None` if the
-    /// search was stopped from outside.
+    /// Searches for a path, usually first among the calm paths and then among all. Returns `None`
+    /// if the search was stopped from outside.
     fn search(
         &self,
         start: &AnyCluster,
         hash: u64,
         is_stopped: &dyn Fn() -> bool,
     ) -> Option<PathVerdict> {
-        let states_left = UNDECIDED_STATES_MAX.saturating_sub(self.wasted.load(Ordering::Relaxed));
+        let states_left =
+            UNDECIDED_STATES_MAX.saturating_sub(self.undecided_states.load(Ordering::Relaxed));
         if states_left == 0 {
-            return Some(PathVerdict::Open);
+            return Some(PathVerdict::Undecided);
         }
 
         let mut calm = CalmSearch::new(self);
-        let is_calm_first = self.futile.load(Ordering::Relaxed) < FUTILE_STATES_MAX;
+        let is_calm_first =
+            self.missed_calm_states.load(Ordering::Relaxed) < MISSED_CALM_STATES_MAX;
         if self.rules.exists && is_calm_first && calm.finds_path(start.clone(), is_stopped) {
             self.note_cost(calm.state_count());
             return Some(PathVerdict::Holds);
         }
 
-        // Leave half of the budget for other states, one of which may be easier to refute.
+        // Leave half of the remaining states for other queries, one of which may be easier to
+        // refute.
         let (status, states) = self.try_all_paths(start, states_left / 2, is_stopped)?;
         if status == PathStatus::Reaches {
-            self.futile.fetch_add(calm.state_count(), Ordering::Relaxed);
+            self.missed_calm_states
+                .fetch_add(calm.state_count(), Ordering::Relaxed);
             self.known.insert(hash, true);
             self.note_cost(states + calm.state_count());
             return Some(self.verdict(true));
@@ -339,11 +354,12 @@ impl RecoveryCheck {
             return None;
         }
 
-        let mut verdict = self.verdict(false);
+        let has_path = false;
+        let mut verdict = self.verdict(has_path);
         if status == PathStatus::Open {
-            self.wasted
+            self.undecided_states
                 .fetch_add(states + calm.state_count(), Ordering::Relaxed);
-            verdict = PathVerdict::Open;
+            verdict = PathVerdict::Undecided;
         }
         self.hard_cases.insert(hash, verdict);
         Some(verdict)
@@ -351,15 +367,15 @@ impl RecoveryCheck {
 
     fn note_cost(&self, states: u64) {
         if states > FREE_STATES_MAX {
-            self.unpaid.fetch_add(states, Ordering::Relaxed);
+            self.uncharged_states.fetch_add(states, Ordering::Relaxed);
         }
     }
 
     /// Counts the costly recoveries since the last call towards the limit of the main search.
     pub(crate) fn charge(&self, stats: &SearchStats) {
         // Threads share the counter, so the usual case only reads it.
-        if self.unpaid.load(Ordering::Relaxed) > 0 {
-            stats.spend_states(self.unpaid.swap(0, Ordering::Relaxed));
+        if self.uncharged_states.load(Ordering::Relaxed) > 0 {
+            stats.spend_states(self.uncharged_states.swap(0, Ordering::Relaxed));
         }
     }
 
@@ -435,11 +451,10 @@ impl RecoveryCheck {
             }
             false => format!("{lost}a path leads from here to {goal}"),
         };
+
         let at_rest = self.reason_at_rest(state);
         let at_rest =
             at_rest.map(|reason| format!("; when the cluster has come to rest, {reason}"));
-        // `is_of_end` marks a property of the final state, which must hold once faults and requests
-        // have stopped.
         let has_restarts = self.rules.is_of_end && state.halted != 0;
         let restarts = has_restarts.then_some("stopped nodes restart, but ");
         let why = format!(
@@ -450,8 +465,8 @@ impl RecoveryCheck {
         Violation::new(self.property, why)
     }
 
-    /// Returns the complaint of a property of the final state, once all messages from this state
-    /// have arrived.
+    /// Returns why a property of the end does not hold once the cluster has come to rest from this
+    /// state. `None` for other properties.
     fn reason_at_rest(&self, state: &AnyCluster) -> Option<String> {
         let end = self.rules.is_of_end.then(|| self.start_state(state))?;
         let end = calm::at_rest(&self.model, end);
@@ -460,7 +475,7 @@ impl RecoveryCheck {
 
     /// Turns a state of the main search into the start of a recovery path.
     fn start_state(&self, state: &AnyCluster) -> AnyCluster {
-        let mut start = match self.is_own {
+        let mut start = match self.shares_cache {
             true => state.clone(),
             false => self.model.intern_state(state),
         };
@@ -469,6 +484,7 @@ impl RecoveryCheck {
         if self.model.links == Links::Lossy {
             start.network.lose_all();
         }
+        // The property may let the nodes that stopped for good restart first.
         if self.rules.repairs {
             start = self.restart_halted(start);
         }
@@ -481,18 +497,20 @@ impl RecoveryCheck {
         start
     }
 
-    /// Restarts stopped nodes from their disks. Outstanding persists are lost: keeping some would
-    /// equal stopping later.
+    /// Restarts stopped nodes from their disks. Their unfinished writes are lost. The main search
+    /// covers the other cases too, by stopping the node after those writes.
     fn restart_halted(&self, mut state: AnyCluster) -> AnyCluster {
         let stopped = state.nodes().filter(|node| state.is_halted(*node));
         let stopped: Vec<NodeId> = stopped.collect();
         state.halted = 0;
         for node in stopped {
-            // A restart is modelled as a crash, which needs a budget.
+            // A restart is modelled as a crash, which the state's budget must allow.
             let once = self.model.settings.bounds.with(Limit::Crashes, 1);
             state.reset_budget(&once);
-            // No unfinished write survives, and the disk is not damaged.
-            let restart = self.model.action(&state, ModelStep::crash(node, 0, false));
+            let (writes_kept, is_damaged) = (0, false);
+            let restart = self
+                .model
+                .action(&state, ModelStep::crash(node, writes_kept, is_damaged));
             state = self.model.successor(&state, &restart);
         }
         state
@@ -517,8 +535,8 @@ fn state_hash(state: &AnyCluster) -> u64 {
 fn is_recovery_step(kind: ActionKind) -> bool {
     use ActionKind::*;
     match kind {
-        // `Tell` lets a node learn the state of a session. `Step` is a step without a more specific
-        // kind.
+        // `Tell` lets a node learn that a connection is up or down. `Step` is a step without a more
+        // specific kind.
         Deliver | Expire | Persist | Invoke | Retry | Tell | Tick | Step => true,
         Duplicate | Lose | Crash | Damage | LoseAnswer | Administer | Break | Halt => false,
         Stuck => false,

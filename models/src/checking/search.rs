@@ -36,14 +36,17 @@ pub(crate) struct SearchConfig {
     pub(crate) engine: Engine,
     pub(crate) order: Order,
     pub(crate) threads: usize,
-    /// The longest path of [`Order::BreadthFirst`]. Only sound with one thread.
+    /// The longest path of [`Order::BreadthFirst`]. Only sound with one thread. With several, one
+    /// could reach a state by a longer path first, and the limit would then hide its successors.
     pub(crate) actions_max: Option<usize>,
     /// The phase that progress reports show.
     pub(crate) phase: Phase,
+    /// The limits on time and memory.
     pub(crate) limits: Limits,
     /// The limit on the length of a path. A longer path means that the state space is infinite.
     pub(crate) depth_max: u64,
     pub(crate) checkpoint: Option<Checkpoint>,
+    /// The place for the fingerprints of visited states once memory is short.
     pub(crate) spill: Option<SpillConfig>,
 }
 
@@ -53,12 +56,21 @@ pub(crate) struct StateVerdict {
     pub(crate) is_valid: bool,
     /// A bit set of the goals that the state reaches.
     pub(crate) goals: u16,
-    /// A bit set of the recovery properties that apply to the state. Each has made a *query*: a
-    /// search for a path without faults from here to a good state.
+    /// A bit set of the liveness properties that apply to the state. Each has made a *query*: a
+    /// small search for a path without faults to the state that it demands, such as one with a
+    /// leader.
     pub(crate) queries: u32,
 }
 
-/// A stateright model with the further methods that our engines need.
+/// A stateright model with the further methods that the depth-first engines need.
+///
+/// Most successors of a state were visited before, so building and hashing each would be wasted.
+/// An engine therefore expands a state in these steps:
+///
+/// 1. `judge` evaluates the properties and goals, and `count` counts the state.
+/// 2. `list_actions` lists the enabled actions.
+/// 3. `changes` computes the fingerprint of each successor, if possible without building it.
+/// 4. `build` builds only the successors whose fingerprints seem new.
 pub(crate) trait SearchModel:
     stateright::Model<
         State: Clone + Debug + Hash + PartialEq + Send + Sync,
@@ -70,16 +82,18 @@ pub(crate) trait SearchModel:
     /// An action in terms that also identify it in other states.
     type Step;
 
-    /// The cache of a thread.
+    /// One thread's own counters, and any results that it remembers, such as recent verdicts.
     type Cache: Default + Send;
 
-    /// The effect of an action, if possible without building the successor.
+    /// The work that `changes` hands over to `build`. For a cluster, that is the change to its
+    /// network. For a small state, it is the whole successor.
     type Change: Clone + Send + Sync;
 
-    /// Observations to save with the search, besides the counters, such as the results of recovery
+    /// The findings that a checkpoint must save besides the counters, such as the results of
     /// queries.
     type Facts: Serialize + DeserializeOwned;
 
+    /// The counters and the stop flag that all threads share.
     fn stats(&self) -> &Arc<SearchStats>;
 
     /// Converts an action into a step that can be replayed.
@@ -87,6 +101,7 @@ pub(crate) trait SearchModel:
 
     fn fingerprint(&self, state: &Self::State) -> StateHash;
 
+    /// Evaluates all properties and goals in a state.
     fn judge(&self, cache: &mut Self::Cache, state: &Self::State, hash: StateHash) -> StateVerdict;
 
     /// Adds a judged state to the counters.
@@ -102,7 +117,7 @@ pub(crate) trait SearchModel:
         self.actions(state, actions);
     }
 
-    /// Reports the effect of each action, with the fingerprint of the successor.
+    /// Calls `each` for every action, in order, with the fingerprint of the successor.
     fn changes(
         &self,
         cache: &mut Self::Cache,
@@ -122,10 +137,12 @@ pub(crate) trait SearchModel:
         change: Self::Change,
     ) -> Self::State;
 
+    /// Moves a thread's own counts to `stats`.
     fn flush_counts(&self, _: &mut Self::Cache) {}
 
     fn saved_facts(&self) -> Self::Facts;
 
+    /// Restores the result of `saved_facts` from a checkpoint.
     fn resume(&self, facts: Self::Facts);
 }
 
@@ -151,6 +168,7 @@ pub(crate) trait RunningSearch<M: SearchModel> {
         Duration::ZERO
     }
 
+    /// Returns the reason why the search could not be saved, if it could not.
     fn save_error(&self) -> Option<String> {
         None
     }
@@ -163,7 +181,8 @@ pub(crate) struct StateCounts {
     pub(crate) depth: u64,
 }
 
-/// A breadth-first search by stateright, which gets the model without a wrapper.
+/// A breadth-first search by stateright. Unlike the depth-first one, it does not use `HashedModel`,
+/// so it builds and hashes every successor.
 struct BreadthFirstSearch<C>(C);
 
 impl<M: SearchModel, C: Checker<M>> RunningSearch<M> for BreadthFirstSearch<C> {
@@ -267,7 +286,8 @@ fn supervise<M: SearchModel>(
     stats: &SearchStats,
     progress: OnProgress<'_>,
 ) -> SearchOutput<M> {
-    let (begin, before) = (Instant::now(), search.counts().unique);
+    // A resumed search begins with states, which must not count for the rate.
+    let (begin, unique_at_begin) = (Instant::now(), search.counts().unique);
     let mut monitor = LimitMonitor::new(config.limits);
     let mut stop = None;
     let ended = join_in_background(search.threads());
@@ -284,7 +304,7 @@ fn supervise<M: SearchModel>(
             states_generated: counts.generated,
             states_unique: counts.unique,
             queue: counts.unique.saturating_sub(stats.judged_count()),
-            rate: counts.unique.saturating_sub(before) as f64 / seconds.max(1e-6),
+            rate: counts.unique.saturating_sub(unique_at_begin) as f64 / seconds.max(1e-6),
             memory: monitor.memory_peak,
             is_unkept: search.save_error().is_some(),
         });
@@ -318,7 +338,9 @@ fn supervise<M: SearchModel>(
         coverage: stats.coverage(),
         time_before: search.time_before(),
     };
-    // Paths are found by running the model again, which needs its actions.
+
+    // The engine rebuilds the path to a violation by running the model again. A stopped model
+    // offers no actions, so clear the flag first.
     stats.set_stopped(false);
     let path = catch_panic(|| search.path()).map_err(CheckError::Search)?;
     Ok((end, path))

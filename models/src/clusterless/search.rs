@@ -1,11 +1,21 @@
-//! Lets the engines and `explore` search a model without a cluster: a plain state space, such as a
-//! TLA+ module or a user's `stateright::Model`.
+//! Lets `tribunal check` and `tribunal explore` work on a *plain* model: one with only states and
+//! actions, and no nodes, network or disks. Examples are a TLA+ module and a user's
+//! `stateright::Model`.
+//!
+//! Such a model implements `StateSpace`. `PlainSearch` wraps it, and implements one trait for each
+//! of its users:
+//!
+//! | trait | user |
+//! |---|---|
+//! | `ExploredState` | `tribunal explore`, in which a user takes steps by hand |
+//! | `stateright::Model` | stateright's breadth-first search, which shortens a counterexample |
+//! | `SearchModel` | the main, depth-first search, by stateright or by Tribunal's own engine |
 
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use stateright::Property as Always;
+use stateright::Property;
 
 use crate::checking::judge::NO_PANIC;
 use crate::checking::search::{SearchModel, StateVerdict};
@@ -59,7 +69,7 @@ pub(super) trait StateSpace: Clone + Send + Sync + 'static {
     }
 }
 
-/// Makes a `StateSpace` searchable by the engines and by `explore`.
+/// A `StateSpace` with the options and the counters of one search.
 #[derive(Clone)]
 pub(super) struct PlainSearch<P: StateSpace> {
     pub(super) model: P,
@@ -126,7 +136,7 @@ impl<P: StateSpace> PlainSearch<P> {
     }
 
     /// Judges and counts a state. Returns whether it is valid.
-    fn visit(&self, state: &P::State) -> bool {
+    fn judge_and_count(&self, state: &P::State) -> bool {
         // The search is ending anyway. `false` would report a violation.
         if self.stats.is_stopped() {
             return true;
@@ -141,7 +151,7 @@ impl<P: StateSpace> PlainSearch<P> {
         StateVerdict {
             is_valid: self.judge(state).is_none(),
             goals: reached.fold(0, |bits, index| bits | 1 << index),
-            // Only clusters have recovery properties, whose searches this counts.
+            // This field is about liveness properties, which a plain model does not have.
             queries: 0,
         }
     }
@@ -224,6 +234,7 @@ impl<P: StateSpace> ExploredState for (PlainSearch<P>, P::State) {
         }
     }
 
+    /// Finds a shortest path to `target`, which names a goal to reach or an invariant to violate.
     fn search(&self, target: &'static str, _: &Bounds, control: &SearchControl) -> PathSearch {
         let (mut plain, state) = self.clone();
         plain.only = Some(target);
@@ -263,17 +274,22 @@ impl<P: StateSpace> stateright::Model for PlainSearch<P> {
         Some(self.successor(salted, &action))
     }
 
-    fn properties(&self) -> Vec<Always<Self>> {
-        let visit = |plain: &Self, salted: &Self::State| plain.visit(&salted.state);
-        vec![Always::always("every property holds", visit)]
+    fn properties(&self) -> Vec<Property<Self>> {
+        let judge_and_count =
+            |plain: &Self, salted: &Self::State| plain.judge_and_count(&salted.state);
+        vec![Property::always("every property holds", judge_and_count)]
     }
 }
 
+// `SearchModel` lets a cluster compute the fingerprint of a successor (`changes`) before it builds
+// that successor (`build`). A plain state is so small that this would gain nothing. So `changes`
+// builds the whole successor, and `build` only passes it on.
 impl<P: StateSpace> SearchModel for PlainSearch<P> {
     type Step = P::Action;
-    /// Plain states are so small that they are simply built.
     type Change = SaltedState<P::State>;
+    /// A thread keeps only its counts.
     type Cache = LocalCounts;
+    /// A checkpoint needs nothing besides the states and the counts.
     type Facts = ();
 
     fn stats(&self) -> &Arc<SearchStats> {
@@ -286,7 +302,7 @@ impl<P: StateSpace> SearchModel for PlainSearch<P> {
 
     fn fingerprint(&self, salted: &Self::State) -> StateHash {
         let all = content_hash(salted.salt, &salted.state);
-        // A cluster's `core` leaves out its network and budgets. A plain state has neither.
+        // `core` is the hash without the parts that only a cluster has, such as its network.
         StateHash { core: all, all }
     }
 

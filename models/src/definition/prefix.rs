@@ -1,8 +1,14 @@
-//! Plays prefixes: scripted paths that lead to interesting starting states for a search.
+//! Plays a prefix: the fixed steps, such as an election, after which a search begins.
 //!
-//! The model itself takes the steps of a prefix, with unlimited budgets and with message loss as an
-//! action. Everything found after a prefix can therefore really happen, and the prefix is part of
-//! its path.
+//! A prefix is a list of patterns, such as "n1's election timer expires" and "n1 and n2 exchange
+//! their messages". For each pattern, this file finds the matching actions among those that the
+//! model enables, and takes them. Everything found after a prefix can therefore really happen, and
+//! the prefix is part of its counterexample.
+//!
+//! The search's bounds do not apply to these steps, and a message can be lost as a step of its own.
+//!
+//! A *persist* is a node's write to its disk, which is *outstanding* until a later step completes
+//! it.
 
 use std::sync::Arc;
 
@@ -27,22 +33,24 @@ pub(crate) fn play_prefix(
 ) -> CheckResult<(AnyModel, StatePath)> {
     let settings = base.settings;
     check_bounds(settings.bounds, prefix)?;
+
     let mut relaxed = settings;
     relaxed.bounds = unlimited(settings.bounds);
     // Turn off the reduction that leaves out losses, so that a prefix can lose a message as a step.
     relaxed.reductions.loss = false;
-    // Complete harmless persists in the step that requests them, as a search does. A prefix then
-    // has to name only the persists that need a step of their own.
+    // Like a search, complete a persist in the step that requests it if nothing can leave the node
+    // in between. A prefix then has to name only the persists that need a step of their own.
     relaxed.reductions.at_once = true;
+
+    // Hash states as the search does (`salt`), and check the same properties.
     let system = Arc::clone(&base.system);
     let mut model = AnyModel::new(system, spec, relaxed, base.start.salt);
-    // Check the same properties as the search: the only one that the user named, if any, and
-    // whether dead messages have an effect.
     model.only = base.only;
-    model.judges_dead = base.judges_dead;
-    let mut walk = StatePath::new(&model);
+    model.checks_dead_messages = base.checks_dead_messages;
+
+    let mut path = StatePath::new(&model);
     for (index, step) in prefix.steps.iter().enumerate() {
-        if walk.broken.is_none() && !take_matching(&model, &mut walk, &step.kind) {
+        if path.broken.is_none() && !take_matching(&model, &mut path, &step.kind) {
             return Err(CheckError::PrefixDoesNotFit {
                 prefix: prefix.name,
                 number: index + 1,
@@ -50,10 +58,12 @@ pub(crate) fn play_prefix(
             });
         }
     }
-    // The search starts with full budgets, and must judge every node in its first state.
-    walk.end.reset_budget(&settings.bounds);
-    walk.end.touched = ALL_TOUCHED;
-    Ok((model, walk))
+
+    // The prefix uses up none of the search's bounds. The search judges only the nodes that a step
+    // has touched, so mark all of them for its first state.
+    path.end.reset_budget(&settings.bounds);
+    path.end.touched = ALL_TOUCHED;
+    Ok((model, path))
 }
 
 /// Fails if the bounds have fewer nodes or operations than the prefix needs.
@@ -86,10 +96,11 @@ pub fn end_of<S: ModelSystem>(name: &str, bounds: Bounds) -> Cluster<S> {
     let spec = SystemSpec::of::<S>();
     let system = (spec.build)(&bounds, None);
     let prefix = system.prefix(name).expect("a prefix");
-    let model = AnyModel::new(system, &spec, settings, 0);
-    let (_, walk) = play_prefix(&model, &spec, &prefix).expect("a prefix that fits");
-    assert!(walk.broken.is_none());
-    Cluster::from_state(walk.end)
+    let salt = 0;
+    let model = AnyModel::new(system, &spec, settings, salt);
+    let (_, path) = play_prefix(&model, &spec, &prefix).expect("a prefix that fits");
+    assert!(path.broken.is_none());
+    Cluster::from_state(path.end)
 }
 
 /// Builds a prefix for three nodes from lists of steps.
@@ -108,8 +119,8 @@ pub fn of_three<S: ModelSystem, const N: usize>(
 /// Returns `bounds` with the highest limit on every counted event.
 pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
     use Limit::{InFlight, Operations, Reads};
-    // Operations and reads decide the clients' plan, so they stay. For `InFlight`, 0 means no
-    // limit.
+    // `Operations` and `Reads` decide which operations the clients have, so they stay. For
+    // `InFlight`, 0 means no limit.
     let is_counted = |limit: &Limit| !matches!(limit, Operations | Reads | InFlight);
     let counted = Limit::ALL.into_iter().filter(is_counted);
     let all = counted.fold(bounds, |bounds, limit| bounds.with(limit, u8::MAX));
@@ -117,27 +128,35 @@ pub(crate) fn unlimited(bounds: Bounds) -> Bounds {
 }
 
 /// Takes the steps that match a pattern. Returns whether that is possible.
-fn take_matching(model: &AnyModel, walk: &mut StatePath, pattern: &StepPattern) -> bool {
+fn take_matching(model: &AnyModel, path: &mut StatePath, pattern: &StepPattern) -> bool {
+    // A step with a response may have a variant in which the response is lost. Never take that.
     let fits = |state: &AnyCluster, it: &Action| !it.answer_lost && pattern.matches(state, it.step);
     match pattern {
         // With no outstanding persist, there is nothing to do.
-        StepPattern::Persist(node) if walk.end.node(*node).outstanding == 0 => true,
-        // To *settle* some nodes is to deliver their messages and complete their writes until
-        // nothing is left.
+        StepPattern::Persist(node) if path.end.node(*node).outstanding == 0 => true,
+        // These patterns repeat until no step matches. To *settle* some nodes is to deliver their
+        // messages and complete their persists until nothing is left.
         StepPattern::Lose(_) | StepPattern::Settle(..) => {
             let ends_wait = |_: &AnyCluster, action: &Action| pattern.ends_wait(action.step);
-            // Repeat until no step matches. The pattern fails if that never happens.
-            (0..SETTLE_MAX).any(|_| {
-                walk.broken.is_some() || !(walk.take(model, &fits) || walk.take(model, &ends_wait))
-            })
+            for _ in 0..SETTLE_MAX {
+                if path.broken.is_some() {
+                    return true;
+                }
+                let has_stepped = path.take(model, &fits) || path.take(model, &ends_wait);
+                if !has_stepped {
+                    return true;
+                }
+            }
+            // The nodes seem to go on forever.
+            false
         }
-        _ => walk.take(model, &fits),
+        _ => path.take(model, &fits),
     }
 }
 
 impl StepPattern {
     /// Returns whether the step is the expiry of [`ModelSystem::settling_timer`] on a node that
-    /// settles.
+    /// settles. A system names such a timer if its nodes may wait briefly before they go on.
     fn ends_wait(&self, step: ModelStep) -> bool {
         match (self, step) {
             (StepPattern::Settle(nodes, _, settling), ModelStep::Expire { node, timer, .. }) => {
@@ -149,6 +168,7 @@ impl StepPattern {
 
     fn matches(&self, state: &AnyCluster, step: ModelStep) -> bool {
         match (self, step) {
+            // `wanted` is `None` if the system has no such step.
             (StepPattern::Exact(wanted), _) => *wanted == Some(step),
             // No other pattern matches a delivery that duplicates its message.
             (_, ModelStep::Deliver { copy: true, .. }) => false,
@@ -160,7 +180,7 @@ impl StepPattern {
             (StepPattern::Persist(id), ModelStep::Persist { node, count }) => {
                 *id == node && count == state.node(node).outstanding
             }
-            // A node learns whether its session with a peer is up.
+            // A node learns whether its connection to a peer is up.
             (StepPattern::Tell(id, other), ModelStep::Tell { node, peer, .. }) => {
                 (*id, *other) == (node, peer)
             }
@@ -170,9 +190,10 @@ impl StepPattern {
                     operation, node, ..
                 },
             ) => (*index, *id) == (operation.into(), node),
-            (StepPattern::Settle(nodes, stays, _), ModelStep::Deliver { slot, to, .. }) => {
+            // A `Settle` may name messages that stay in flight.
+            (StepPattern::Settle(nodes, is_held_back, _), ModelStep::Deliver { slot, to, .. }) => {
                 let envelope = state.network.at(slot);
-                nodes.contains(&envelope.from) && nodes.contains(&to) && !stays(envelope)
+                nodes.contains(&envelope.from) && nodes.contains(&to) && !is_held_back(envelope)
             }
             (StepPattern::Settle(nodes, ..), ModelStep::Persist { node, .. }) => {
                 nodes.contains(&node)

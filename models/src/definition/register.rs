@@ -1,8 +1,13 @@
 //! Shared parts of the models of Raft, Paxos and Zab, which all replicate the same key-value store.
 //! Their clients use one key as a register.
 //!
-//! All clients use the same key, so that their operations conflict. Each operation has its own
-//! client. If commands may be retried, each also has its own session, which is open from the start.
+//! Each of the three implements `ModelSystem`, and delegates the methods about clients to the
+//! functions here. Most have the name of the method that they serve.
+//!
+//! The *plan* is the fixed list of operations that the clients of a search perform. All use the
+//! same key, so that they conflict. Each operation has its own client, so that all can overlap. If
+//! commands may be retried, each also has its own *session*, by which the store recognises a retry.
+//! The sessions are open from the start.
 
 use std::ops::RangeInclusive;
 
@@ -28,9 +33,12 @@ pub fn refuses_compaction(after: u8, keep: u8) -> Option<String> {
         .then(|| format!("expected keep to be less than compact-after, found {keep} and {after}"))
 }
 
-/// Returns what may grow in a node that compacts its log every `after` decisions (0 for never). The
-/// register has one value, so only the log can grow. If compactions are too rare for a simulation
-/// to see them, the log may grow: that is `Growth::Recoverable`.
+/// Returns what may grow in a node that compacts its log every `after` decisions (0 for never). A
+/// simulation repeats operations, and reports any other growth as a leak.
+///
+/// The register has one value, so only the log can grow. If compactions are too rare for the
+/// simulation to see them, it must tolerate that. `Growth::Recoverable` allows the growth of
+/// anything that a restart would recover from the disk, such as the log.
 pub fn growth(after: u8) -> Growth {
     // A simulation must see the log shrink several times.
     const OFTEN: RangeInclusive<u8> = 1..=16;
@@ -61,13 +69,17 @@ pub fn plan(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
                 to: value,
             },
         };
-        (operation, false)
+        let follows_previous = false;
+        (operation, follows_previous)
     });
     plan_with_reads(bounds, changes)
 }
 
-/// Plans a write of 1, a write of 2, …, then the reads. Each write follows the one before: values
-/// are only compared with the values that reads return, so other orders are symmetric.
+/// Plans a write of 1, a write of 2, …, then the reads.
+///
+/// The writes are invoked in this order, though they may still overlap. That saves states and loses
+/// nothing. Values are only compared with those that reads return, so a path that invokes the write
+/// of 2 first is just another path with the values 1 and 2 swapped.
 pub fn plan_of_writes(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
     let values = 1..=i64::from(bounds.get(Limit::Operations));
     let writes = values.map(|value| (Operation::Write { key: KEY, value }, value > 1));
@@ -80,8 +92,8 @@ fn plan_with_reads(
     bounds: &Bounds,
     changes: impl Iterator<Item = (Operation, bool)>,
 ) -> Vec<ClientOp<Operation>> {
-    // The triples are the operation, whether it only reads, and whether it follows the previous
-    // one.
+    // The triples are the operation, whether it only reads, and whether it is invoked after the
+    // previous one. All reads are equal, so one order of invoking them is enough.
     let change = |(operation, follows)| (operation, false, follows);
     let read = |index| (Operation::Read { key: KEY }, true, index > 0);
     let reads = (0..bounds.get(Limit::Reads)).map(read);
@@ -95,14 +107,15 @@ fn plan_with_reads(
     .collect()
 }
 
-/// Converts an operation of the workload `register` into an operation on the one key.
-pub fn adopt(drawn: &WorkloadOp) -> Option<Operation> {
+/// Converts a random operation of the workload `register` into an operation on the one key. A
+/// simulation may use these in place of the plan.
+pub fn adopt(generated: &WorkloadOp) -> Option<Operation> {
     let number = |value: &Value| match value {
         Value::Int(number) => Some(*number),
         _ => None,
     };
     let key = KEY;
-    match (&*drawn.f, &drawn.value) {
+    match (&*generated.f, &generated.value) {
         ("read", _) => Some(Operation::Read { key }),
         ("write", Value::Int(value)) => Some(Operation::Write { key, value: *value }),
         ("cas", Value::List(pair)) => {
@@ -113,32 +126,39 @@ pub fn adopt(drawn: &WorkloadOp) -> Option<Operation> {
     }
 }
 
-/// Checks that the members in `core`, the nodes that are up and connected, have applied all that
-/// their leader has. `gives_up` says that a leader without a quorum must step down. If so, also
-/// checks that no node that is cut off still leads.
+/// Checks that no work is left after the faults have ended. The nodes in `core` are up and
+/// connected, and the others are cut off.
+///
+/// One node of the core must lead, and the members in the core must have applied all that it has.
+/// If a leader without a quorum `gives_up`, no node outside the core may still lead.
 pub fn left_behind<S: ModelSystem>(
     system: &S,
     cluster: &Cluster<S>,
     core: &[NodeId],
     gives_up: bool,
 ) -> Judgement {
+    // Nothing is promised for this core, for example because it is a minority.
     if !system.must_progress(cluster, core) {
         return Ok(());
     }
-    // Unlike `shown`, `believed` also returns a node whose outputs still wait for its disk.
+
+    // `believed` is the node's memory, even if some of it is not on disk yet. A view summarises
+    // that memory, and `brief_view` is a cheaper one without the members.
     let view = |node: NodeId| system.brief_view(node, cluster.believed(node));
     let leaders = core.iter().copied().filter(|node| view(*node).leads);
     // If several nodes think that they lead, take the one with the highest epoch.
     let leader = leaders.max_by_key(|node| (view(*node).epoch, *node));
     let leader = leader.ok_or("none of them leads")?;
 
-    let led = cluster.believed(leader).view(&system.config(leader));
+    let leader_view = cluster.believed(leader).view(&system.config(leader));
     let is_member = |node: &NodeId| {
-        let members = led.members.as_ref();
+        let members = leader_view.members.as_ref();
         members.is_none_or(|it| it.voters.contains(node) || it.learners.contains(node))
     };
     let mut inside = cluster.nodes().filter(|node| core.contains(node));
-    if let Some(node) = inside.find(|node| is_member(node) && view(*node).applied != led.applied) {
+    if let Some(node) =
+        inside.find(|node| is_member(node) && view(*node).applied != leader_view.applied)
+    {
         return Err(format!("{node} has not caught up with its leader {leader}"));
     }
 
@@ -185,7 +205,7 @@ pub fn describe_value(store: &Store) -> String {
     value.map_or("nil".to_owned(), |value| value.to_string())
 }
 
-/// The call of an operation that is never retried.
+/// The call of an operation that is never retried, and so needs no ticket.
 pub fn unticketed(operation: &Operation) -> Call {
     Call::Execute {
         ticket: None,
@@ -288,7 +308,8 @@ fn replica_agreement<S: ModelSystem>(
     one: NodeId,
     other: NodeId,
 ) -> Judgement {
-    // A node whose outputs still wait for its disk is not judged.
+    // `shown` hides a node whose outputs still wait for its disk. Nobody has seen its state yet,
+    // and a crash could undo it.
     let (Some(left), Some(right)) = (cluster.shown(one), cluster.shown(other)) else {
         return Ok(());
     };

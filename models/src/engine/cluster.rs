@@ -1,8 +1,23 @@
-//! Connects the model of a cluster to the search engines.
+//! Makes the depth-first search of a cluster fast, by implementing `SearchModel` with caches.
 //!
-//! The *core* of a state is the state without its network and budgets. The effect of an action on
-//! the core, and the judgement of the core, depend only on the core ([`crate::delta`]). Each thread
-//! caches both for recent cores.
+//! An engine expands a state in four calls:
+//!
+//! 1. `judge` evaluates the properties and goals.
+//! 2. `list_actions` lists the enabled actions.
+//! 3. `changes` computes the fingerprint of each successor, without building it.
+//! 4. `build` builds the successors that seem new.
+//!
+//! Many states differ only in their network, and in their *budgets*: the events that the bounds
+//! still allow. The rest of a state is its *core*, and a million states share some ten thousand
+//! cores. The verdict, most actions, and the effect of an action on the core usually depend only on
+//! the core ([`crate::delta`]). So each thread keeps them for recent cores, in its `ThreadCache`.
+//!
+//! That is the parameter `cache` here. The field `self.cache` is another cache, which all threads
+//! share. It stores each distinct node and message once. It also numbers the *reactions*: a node's
+//! new state and outputs after one input.
+//!
+//! With symmetry, a state also stands for its *twins*, the states with the nodes renamed. Symmetry
+//! is not taken on trust, so each new verdict and effect is compared with those of the twins.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +54,8 @@ pub(crate) struct ThreadCache {
     /// interned values, and those slow down the allocator for the rest of the process.
     stored_actions: Vec<Action>,
     counts: LocalCounts,
-    /// The event counts that this thread has already reported, so that it can skip the lock.
+    /// The numbers of events on a path, such as 2 crashes and 1 write, that this thread has already
+    /// reported, so that it can skip the lock.
     events: MostEvents,
 }
 
@@ -58,8 +74,8 @@ pub(crate) struct SavedFacts {
     /// The kinds of messages by their hashes, each with its name and whether any node reacted to
     /// it.
     kinds: BTreeMap<u64, (String, bool)>,
-    /// The findings of each *recovery* property, which demands a path to a good state once faults
-    /// stop.
+    /// The findings of each *recovery* property, a liveness property that demands a path to a good
+    /// state once faults stop.
     recoveries: Vec<SavedRecovery>,
     events: MostEvents,
 }
@@ -120,9 +136,10 @@ impl SearchModel for AnyModel {
         if self.may_expand(state) {
             self.cached_actions(cache, state, hash.core, actions);
         }
-        // If the network is a set, a delivery that only adds messages is the only action taken. The
-        // state after it can do all that this state can, so nothing is missed.
-        if self.is_set {
+        // With any number of duplicates, the network is a set, from which no message ever leaves.
+        // Suppose that a delivery only adds messages, as when a node repeats a response. The state
+        // after it can then do all that this state can. So that delivery is the only action needed.
+        if self.is_network_set {
             self.prefer_additions(state, actions, |action| {
                 let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
                 hashed.effect.only_adds(state, action)
@@ -139,7 +156,6 @@ impl SearchModel for AnyModel {
         mut each: impl FnMut(StateHash, NetworkDelta),
     ) {
         self.prefetch_deltas(cache, hash.core, actions);
-        // The *twins* of a state are its copies with renamed nodes.
         let mut twins = self.symmetry.as_ref().map(|it| it.hashes(state));
         for action in actions {
             cache.counts.actions[action.kind() as usize] += 1;
@@ -147,15 +163,15 @@ impl SearchModel for AnyModel {
                 self.stats.mark_spent(limit);
             }
             let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
-            let traffic = self.network_delta(state, action, &hashed.effect);
+            let network_delta = self.network_delta(state, action, &hashed.effect);
             let next = match &mut twins {
-                None => hash.after(state, action, &hashed.difference, &traffic),
+                None => hash.after(state, action, &hashed.difference, &network_delta),
                 Some(twins) => StateHash {
                     core: hash.core.wrapping_add(hashed.difference.core),
-                    all: twins.after(action, &hashed.effect, &traffic),
+                    all: twins.after(action, &hashed.effect, &network_delta),
                 },
             };
-            each(next, traffic);
+            each(next, network_delta);
         }
     }
 
@@ -165,10 +181,10 @@ impl SearchModel for AnyModel {
         state: &AnyCluster,
         hash: StateHash,
         action: &Action,
-        traffic: NetworkDelta,
+        network_delta: NetworkDelta,
     ) -> AnyCluster {
         let hashed = self.cached_delta(&mut cache.effects, state, hash.core, action);
-        let next = state.apply(action, &hashed.effect, traffic);
+        let next = state.apply(action, &hashed.effect, network_delta);
 
         // A depth-first search will soon judge and expand the successor.
         let core = hash.core.wrapping_add(hashed.difference.core);
@@ -214,7 +230,8 @@ impl AnyModel {
         keys.for_each(|key| cache.effects.prefetch(key));
     }
 
-    /// Builds the successor with the cache, for a search loop that is not ours.
+    /// Builds a successor in one call, for callers that do not use `changes` and `build`, such as
+    /// stateright's breadth-first search.
     pub(crate) fn cached_successor(
         &self,
         cache: &mut ThreadCache,
@@ -222,8 +239,8 @@ impl AnyModel {
         action: &Action,
     ) -> AnyCluster {
         let hashed = self.cached_delta(&mut cache.effects, state, StateHash::core(state), action);
-        let traffic = self.network_delta(state, action, &hashed.effect);
-        state.apply(action, &hashed.effect, traffic)
+        let network_delta = self.network_delta(state, action, &hashed.effect);
+        state.apply(action, &hashed.effect, network_delta)
     }
 
     /// Like [`AnyModel::list_enabled`], but reuses the actions of the core where possible.
@@ -258,28 +275,16 @@ impl AnyModel {
         state: &AnyCluster,
         core: u64,
     ) -> StateVerdict {
-        self.stats.spend_state();
-        // With unlimited duplicates or crashes, end the search if messages pile up.
-        self.require_few_messages(state);
-        let events = self.events_before(state);
-        if cache.events.add(events) {
-            self.stats.note_events(events);
-        }
-        if let Some(meetings) = &self.meetings {
-            meetings.note(self, state);
-        }
-        // Once the search is large, the probe tests whether some nodes are interchangeable.
-        if let Some(probe) = &self.probe {
-            probe.count_state(self);
-        }
+        self.record_visit(cache, state);
 
         let symmetry = self.symmetry.as_deref();
         let core = symmetry.map_or(core, |it| it.core_fingerprint(state));
         let mut can_cache = true;
         let verdict = *cache.verdicts.get(core, || {
-            let (mut verdict, lasts) = self.evaluate(state);
-            // With symmetry, also judge the twins. `&` does that even if `lasts` is false.
-            can_cache = lasts & symmetry.is_none_or(|it| it.compare_verdict(state, &mut verdict));
+            let (mut verdict, holds_for_core) = self.evaluate(state);
+            let twins_hold_for_core =
+                symmetry.is_none_or(|it| it.compare_verdict(state, &mut verdict));
+            can_cache = holds_for_core && twins_hold_for_core;
             verdict
         });
         // The verdict depends on more than the core, so other states must not reuse it.
@@ -287,6 +292,28 @@ impl AnyModel {
             cache.verdicts.remove(core);
         }
         verdict
+    }
+
+    /// Does the bookkeeping that every state needs, even if its verdict is cached.
+    fn record_visit(&self, cache: &mut ThreadCache, state: &AnyCluster) {
+        self.stats.spend_state();
+        // With unlimited duplicates or crashes, end the search if messages pile up.
+        self.require_few_messages(state);
+
+        // The report says how many events of each kind really happened on one path, and which
+        // events and settings occurred together (`meetings`).
+        let events = self.events_on_path(state);
+        if cache.events.add(events) {
+            self.stats.note_events(events);
+        }
+        if let Some(meetings) = &self.meetings {
+            meetings.note_state(self, state);
+        }
+
+        // Once the search is large, this tests whether some nodes are interchangeable.
+        if let Some(probe) = &self.probe {
+            probe.count_state(self);
+        }
     }
 
     /// Counts a *query*, a search for a path to a good state, for each recovery property that
@@ -307,10 +334,13 @@ impl AnyModel {
             goals: self.reached_goals(state),
             queries: 0,
         });
+        // End the search if it has skipped states that differ in these parts. It then restarts
+        // without that reduction.
         self.note_read(read);
         if self.settings.bounds.has_unlimited() {
-            // End the search if a property has read a count that unlimited bounds do not keep.
-            self.require_no_counts(state, read);
+            // With any number of crashes or duplicates, a state does not count them, or the copies
+            // of a message. End the search if a property has read those.
+            self.require_no_untracked_reads(state, read);
         }
 
         let mut can_cache = !read.overlaps(Parts::BEYOND_CORE);
@@ -320,26 +350,27 @@ impl AnyModel {
                 break;
             }
             let answer = catch_panic(|| recovery.query(state, || self.is_stopped()));
+            // Count a large query against this search's limit on states.
             recovery.charge(&self.stats);
             self.note_read(recovery.parts_read());
             if !matches!(answer, Ok(PathVerdict::Skipped)) {
                 verdict.queries |= 1 << index;
             }
             // An undecided query must not be reused.
-            can_cache &= !matches!(answer, Ok(PathVerdict::Open));
+            can_cache &= !matches!(answer, Ok(PathVerdict::Undecided));
             verdict.is_valid = answer.is_ok_and(|answer| answer != PathVerdict::Violated);
-            // Recovery starts with full budgets and an empty bag, but keeps the messages that links
-            // must deliver. So its result follows from the core only with lossy links.
+            // A query starts with full budgets. With lossy links, it also starts with an empty
+            // network, so its result follows from the core. Other links keep their messages.
             can_cache &= self.links == Links::Lossy;
         }
 
-        // A limit on states alone does not bound the memory: a node can take kilobytes, and
-        // recoveries can reach far more ghosts (records of past events) than the search has states.
-        // So newly interned memory counts as extra states, the *surcharge*.
+        // A limit on states alone does not bound the memory. A node can take kilobytes, and queries
+        // can add far more values to the shared cache than the search has states. So the growth of
+        // that cache counts as extra states, the *surcharge*.
         if let Some(cache) = &self.cache {
-            let unpaid = cache.take_unpaid_states();
-            if unpaid > 0 {
-                self.stats.add_surcharge(unpaid);
+            let uncharged = cache.take_uncharged_states();
+            if uncharged > 0 {
+                self.stats.add_surcharge(uncharged);
             }
         }
         (verdict, can_cache)
@@ -354,7 +385,8 @@ impl AnyModel {
         action: &Action,
     ) -> &'a HashedDelta {
         let key = self.delta_key(core, action);
-        // An effect without a key must not be reused. Clear the entry for 0, and compute it there.
+        // An effect without a key must not be reused, but the returned reference needs an entry in
+        // the cache. So clear the entry for 0, and compute the effect there.
         let hash = key.unwrap_or_else(|| {
             effects.remove(0);
             0
@@ -371,17 +403,19 @@ impl AnyModel {
         })
     }
 
-    /// Hashes everything that determines an effect: the core, the node's reaction, and other
-    /// observed facts. `None` if the effect cannot be cached.
+    /// Hashes everything that determines an effect: the core, the node and its reaction, and what
+    /// the clients see of the step. `None` if the effect cannot be cached.
     fn delta_key(&self, core: u64, action: &Action) -> Option<u64> {
+        // Only the shared cache numbers reactions.
         self.cache.as_ref()?;
         let reaction = action.reaction.as_ref()?.number();
-        // A *rule* is a property of a single step. The condition under which it applies may read
-        // any part of the state.
+        // A *rule* is a property of a single step. If a reaction breaks one, that counts only if
+        // the rule's condition holds, and the condition may read more than the core. For all other
+        // reactions, no condition is evaluated.
         if action.breaks_rule() {
             return None;
         }
-        // Crashes and requests also change the history, so the key must tell them apart.
+        // Crashes and requests also change the clients' history, so the key tags them with 1 and 2.
         let (kind, operation) = match action.step {
             ModelStep::Crash { .. } => (1, 0),
             ModelStep::Request { operation, .. } => (2, operation),

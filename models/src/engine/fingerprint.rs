@@ -1,8 +1,30 @@
-//! Incremental fingerprints.
+//! Computes the fingerprints by which a search recognises the states that it has already visited.
 //!
-//! A fingerprint is the sum of one hash per component, salted with the component's position. The
-//! fingerprint of a successor therefore follows from the components that changed, before the state
-//! is built.
+//! A step changes only a few components of a state (`AnyCluster`), and often leads to a state that
+//! was visited before. Building and hashing each successor would waste that work. So a fingerprint
+//! is a wrapping sum, with one term for each component:
+//!
+//! ```text
+//! core = each node + clients' history + ghost + faults so far + violation, if any
+//! all  = core + the messages in flight + each budget
+//! ```
+//!
+//! The *ghost* is a system's own record of past events, which its properties read. A *budget* is
+//! the number of events of one kind, such as crashes, that the bounds still allow. The *core* has a
+//! hash of its own, because many states share one core, and the search caches results by it.
+//!
+//! The fingerprint of a successor then follows from the components that changed, before the state
+//! is built. For example, n2 receives the message m and sends the reply r:
+//!
+//! ```text
+//! new all = old all - hash(old n2) + hash(new n2) - hash(m) + hash(r)
+//! ```
+//!
+//! `HashDelta::of` computes the terms for the core and for r, which can be cached with the core.
+//! `StateHash::after` adds the terms that depend on the network and the budgets.
+//!
+//! A sum ignores order, so two nodes could swap their states unnoticed. To prevent that, each term
+//! also depends on the component's *position*, a number that says which component it is.
 
 use std::hash::Hash;
 
@@ -16,7 +38,7 @@ use crate::steps::action::{Action, NodeOutcome};
 /// The fingerprint of a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StateHash {
-    /// The hash of the core: the state without its network and budgets ([`crate::delta`]).
+    /// The hash of the core: the state without its network and budgets.
     pub(crate) core: u64,
     /// The hash of the whole state.
     pub(crate) all: u64,
@@ -24,117 +46,143 @@ pub(crate) struct StateHash {
 
 /// The amounts that an action adds to a fingerprint.
 pub(super) struct HashDelta {
+    /// The change in the hash of the core.
     pub(super) core: u64,
-    /// The hash of the sent messages, which is the whole change if the network changes in no other
-    /// way.
+    /// The sum of the hashes of the messages that the action sends.
     sent: u64,
 }
 
-/// The first of the positions that salt the components. A node's position is its number, from 1.
+// The positions of the components. A node's position is its number, from 1 to at most 255. The
+// other positions are 256 apart, because `LANE` and `BUDGET` each begin a range.
 const HISTORY: u64 = 1 << 8;
-/// The record of past events that properties read.
 const GHOST: u64 = 2 << 8;
 const FAULTS: u64 = 3 << 8;
-/// The violation that the last step has found, if any.
-const BROKEN: u64 = 4 << 8;
+const VIOLATION: u64 = 4 << 8;
+/// All messages of an unordered network (`Network::Bag`) share this position, so that their order
+/// does not count.
 const MESSAGE: u64 = 5 << 8;
-/// The ordered queue of one link, in a network with sessions.
+/// The position of the first *lane*. An ordered network (`Network::Lanes`) has a lane, a queue of
+/// messages, from each node to each node. A lane is hashed as a whole.
 const LANE: u64 = 6 << 8;
+/// The position of the first budget. There is one for each kind of event (`Limit`).
 const BUDGET: u64 = 7 << 8;
 
-/// Hashes components with the search's salt and their position.
-struct SaltedHasher(u64);
+/// Computes the terms of a fingerprint.
+struct SaltedHasher {
+    /// A number that is the same throughout a search. With another salt (`--salt`), other states
+    /// collide.
+    salt: u64,
+}
 
 impl StateHash {
+    /// Computes the hash of the core from scratch.
     pub(crate) fn core(state: &AnyCluster) -> u64 {
-        let salted = SaltedHasher(state.salt);
-        let nodes = state.nodes.iter().zip(state.nodes());
-        let nodes = nodes.map(|(node, id)| salted.hash(id.0.into(), node));
-        let broken = state.broken.iter();
+        let hasher = SaltedHasher { salt: state.salt };
+        let nodes_with_ids = state.nodes.iter().zip(state.nodes());
+        let nodes = nodes_with_ids.map(|(node, id)| hasher.hash(id.0.into(), node));
+        // `broken` is the violation that the last step has found, if any.
+        let violation = state.broken.iter().map(|it| hasher.hash(VIOLATION, it));
         sum([
             sum(nodes),
-            salted.hash(HISTORY, &state.history),
-            salted.hash(GHOST, &state.ghost),
-            salted.faults(state.had_faults, state.halted),
-            sum(broken.map(|broken| salted.hash(BROKEN, broken))),
+            hasher.hash(HISTORY, &state.history),
+            hasher.hash(GHOST, &state.ghost),
+            hasher.faults(state.had_faults, state.halted),
+            sum(violation),
         ])
     }
 
+    /// Computes the whole fingerprint from scratch.
     pub(super) fn of(state: &AnyCluster) -> Self {
-        let (core, salted) = (StateHash::core(state), SaltedHasher(state.salt));
+        let core = StateHash::core(state);
+        let hasher = SaltedHasher { salt: state.salt };
         let limits = Limit::ALL.into_iter();
-        let budgets = limits.map(|limit| salted.budget(limit, state.budget.left(limit)));
-        let all = sum([core, salted.network(&state.network), sum(budgets)]);
+        let budgets = limits.map(|limit| hasher.budget(limit, state.budget.left(limit)));
+        let all = sum([core, hasher.network(&state.network), sum(budgets)]);
         StateHash { core, all }
     }
 
-    /// Computes the fingerprint of a successor without building it.
+    /// Computes the fingerprint of the state that follows `state` by `action`, without building
+    /// that state. `self` is the fingerprint of `state`, and the two deltas are those of `action`.
     pub(super) fn after(
         self,
         state: &AnyCluster,
         action: &Action,
-        difference: &HashDelta,
-        traffic: &NetworkDelta,
+        hash_delta: &HashDelta,
+        network_delta: &NetworkDelta,
     ) -> Self {
-        let salted = SaltedHasher(state.salt);
-        // `rest` is the change outside the core: first the network, then the spent budget.
-        let mut rest = match traffic {
-            // The bit set of removed messages is empty.
-            NetworkDelta::Removed(0) => difference.sent,
-            NetworkDelta::Removed(gone) => {
-                let gone = set_bits_descending(*gone).map(|slot| state.network.at(slot));
-                let gone = gone.map(|envelope| salted.hash(MESSAGE, envelope));
-                difference.sent.wrapping_sub(sum(gone))
+        let hasher = SaltedHasher { salt: state.salt };
+        let network_change = match network_delta {
+            // `Removed` has a bit for each message that leaves an unordered network. Here none
+            // does.
+            NetworkDelta::Removed(0) => hash_delta.sent,
+            NetworkDelta::Removed(slots) => {
+                let removed = set_bits_descending(*slots).map(|slot| state.network.at(slot));
+                let hashes = removed.map(|envelope| hasher.hash(MESSAGE, envelope));
+                hash_delta.sent.wrapping_sub(sum(hashes))
             }
-            NetworkDelta::Replaced(now) => salted.between_networks(&state.network, now),
+            // The new network already contains the sent messages.
+            NetworkDelta::Replaced(new) => hasher.network_change(&state.network, new),
         };
-        if let Some(limit) = action.step.spent_limit()
+
+        // A step such as a crash takes one from its budget, unless the bounds allow any number.
+        let budget_change = if let Some(limit) = action.step.spent_limit()
             && let left = state.budget.left(limit)
             && !limit.is_unlimited(left)
         {
-            let [before, after] = [left, left - 1].map(|left| salted.budget(limit, left));
-            rest = rest.wrapping_add(hash_diff(before, after));
-        }
+            hash_diff(hasher.budget(limit, left), hasher.budget(limit, left - 1))
+        } else {
+            0
+        };
+
         StateHash {
-            core: self.core.wrapping_add(difference.core),
-            all: sum([self.all, difference.core, rest]),
+            core: self.core.wrapping_add(hash_delta.core),
+            all: sum([self.all, hash_delta.core, network_change, budget_change]),
         }
     }
 }
 
 impl HashDelta {
+    /// Computes the amounts for `action` in `state`. The action itself holds the new state of the
+    /// node that reacts, if one does. `effect` holds the other changes to the core.
     pub(super) fn of(state: &AnyCluster, action: &Action, effect: &CoreDelta) -> Self {
-        let salted = SaltedHasher(state.salt);
-        let replace =
-            |it: NodeOutcome<'_>| salted.replace(it.id.0.into(), state.node(it.id), it.node);
-        let node = action.outcome().map(replace);
-        let (history, ghost) = (effect.history.iter(), effect.ghost.iter());
-        let history = history.map(|new| salted.replace(HISTORY, &state.history, new));
-        let ghost = ghost.map(|new| salted.replace(GHOST, &state.ghost, new));
+        let hasher = SaltedHasher { salt: state.salt };
+
+        // The node, the history and the ghost are each optional: an unchanged one adds nothing.
+        let node_change = |outcome: NodeOutcome<'_>| {
+            hasher.change(outcome.id.0.into(), state.node(outcome.id), outcome.node)
+        };
+        let node = action.outcome().map(node_change);
+        let (new_history, new_ghost) = (effect.history.iter(), effect.ghost.iter());
+        let history = new_history.map(|new| hasher.change(HISTORY, &state.history, new));
+        let ghost = new_ghost.map(|new| hasher.change(GHOST, &state.ghost, new));
+
         let faults = hash_diff(
-            salted.faults(state.had_faults, state.halted),
-            salted.faults(effect.had_faults, effect.halted),
+            hasher.faults(state.had_faults, state.halted),
+            hasher.faults(effect.had_faults, effect.halted),
         );
         // A state with a violation has no successors, so there is no earlier violation to subtract.
-        let broken = effect.broken.iter();
-        let broken = broken.map(|broken| salted.hash(BROKEN, broken));
+        let violation = effect.broken.iter().map(|it| hasher.hash(VIOLATION, it));
         let sent = effect.sent(action);
         HashDelta {
-            core: sum([sum(node), sum(history), sum(ghost), faults, sum(broken)]),
-            sent: sum(sent.map(|envelope| salted.hash(MESSAGE, envelope))),
+            core: sum([sum(node), sum(history), sum(ghost), faults, sum(violation)]),
+            sent: sum(sent.map(|envelope| hasher.hash(MESSAGE, envelope))),
         }
     }
 }
 
 impl SaltedHasher {
-    fn hash<T: Hash>(&self, place: u64, part: &Shared<T>) -> u64 {
-        // An interned value already has its hash.
-        let hash = part.content_hash();
-        self.number(place, hash.unwrap_or_else(|| content_hash(self.0, &**part)))
+    /// Returns the term for a component. `Shared` is a handle to a value that many states may
+    /// share.
+    fn hash<T: Hash>(&self, position: u64, component: &Shared<T>) -> u64 {
+        // An interned value stores its hash. Any other value must be hashed here.
+        let stored = component.content_hash();
+        let hash = stored.unwrap_or_else(|| content_hash(self.salt, &**component));
+        self.term(position, hash)
     }
 
-    fn replace<T: Hash>(&self, place: u64, old: &Shared<T>, new: &Shared<T>) -> u64 {
-        hash_diff(self.hash(place, old), self.hash(place, new))
+    /// Returns the amount to add to a fingerprint if a component changes from `old` to `new`.
+    fn change<T: Hash>(&self, position: u64, old: &Shared<T>, new: &Shared<T>) -> u64 {
+        hash_diff(self.hash(position, old), self.hash(position, new))
     }
 
     fn network(&self, network: &Network) -> u64 {
@@ -142,39 +190,44 @@ impl SaltedHasher {
             Network::Bag(bag) => sum(bag.iter().map(|envelope| self.hash(MESSAGE, envelope))),
             Network::Lanes { lanes, .. } => {
                 let lanes = (LANE..).zip(lanes);
-                sum(lanes.map(|(place, lane)| self.lane(place, lane)))
+                sum(lanes.map(|(position, lane)| self.lane(position, lane)))
             }
         }
     }
 
     /// Returns the difference between the hashes of two networks. Unchanged lanes are not hashed.
-    fn between_networks(&self, before: &Network, after: &Network) -> u64 {
-        let (Network::Lanes { lanes: before, .. }, Network::Lanes { lanes: after, .. }) =
+    fn network_change(&self, before: &Network, after: &Network) -> u64 {
+        let (Network::Lanes { lanes: old, .. }, Network::Lanes { lanes: new, .. }) =
             (before, after)
         else {
             return hash_diff(self.network(before), self.network(after));
         };
-        let lanes = (LANE..).zip(before.iter().zip(after));
-        let others = lanes.filter(|(_, (before, after))| before != after);
-        sum(others.map(|(place, (before, after))| {
-            hash_diff(self.lane(place, before), self.lane(place, after))
+        let lanes = (LANE..).zip(old.iter().zip(new));
+        let changed = lanes.filter(|(_, (old_lane, new_lane))| old_lane != new_lane);
+        sum(changed.map(|(position, (old_lane, new_lane))| {
+            hash_diff(self.lane(position, old_lane), self.lane(position, new_lane))
         }))
     }
 
-    fn lane(&self, place: u64, lane: &Lane) -> u64 {
-        self.number(place, content_hash(0, lane))
+    fn lane(&self, position: u64, lane: &Lane) -> u64 {
+        // The content is hashed with the fixed salt 0. `term` mixes in the salt of the search.
+        self.term(position, content_hash(0, lane))
     }
 
+    /// Returns the term for the faults so far. `halted` is a bit set of the nodes that have stopped
+    /// for good.
     fn faults(&self, had_faults: bool, halted: u32) -> u64 {
-        self.number(FAULTS, u64::from(halted) << 1 | u64::from(had_faults))
+        self.term(FAULTS, u64::from(halted) << 1 | u64::from(had_faults))
     }
 
     fn budget(&self, limit: Limit, left: u8) -> u64 {
-        self.number(BUDGET | limit as u64, left.into())
+        self.term(BUDGET | limit as u64, left.into())
     }
 
-    fn number(&self, place: u64, number: u64) -> u64 {
-        mix_position(self.0 << 16 ^ place, number)
+    /// Mixes a value with its position and the salt. Positions fit in 16 bits, so the salt goes
+    /// above them.
+    fn term(&self, position: u64, value: u64) -> u64 {
+        mix_position(self.salt << 16 ^ position, value)
     }
 }
 

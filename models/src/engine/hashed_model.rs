@@ -28,8 +28,10 @@ use crate::checking::search::{RunningSearch, SearchModel, StateCounts};
 /// for a progress line, and too seldom to show in a profile.
 const FLUSH_INTERVAL: usize = 256;
 
-/// The maximum number of fingerprints that a thread remembers, in 8 MiB. Unlike stateright's table,
-/// this one can be prefetched. With a sixteenth of it, Raft's largest search took a seventh longer.
+/// The maximum number of fingerprints that a thread remembers, in 8 MiB. A look-up in stateright's
+/// table of visited states usually waits for main memory. With a table of our own, the processor
+/// can prefetch the slots of all successors first. With a sixteenth of this size, Raft's largest
+/// search took a seventh longer.
 const HANDED_OVER_MAX: usize = 1 << 20;
 
 /// The name of the only property. It is short, because stateright hashes it for every state.
@@ -40,13 +42,16 @@ pub(crate) struct HashedModel<M: SearchModel> {
     model: M,
     /// Only the owner locks its entry while the search runs.
     threads: ThreadLocal<Mutex<ThreadState<M>>>,
-    /// True once the search is over. stateright then replays the steps of a path.
+    /// True once the search is over. stateright then takes the steps of a counterexample again. All
+    /// their successors were handed over before, so `handed_over` must not filter them out any
+    /// more.
     is_over: AtomicBool,
 }
 
 /// One thread's cache and buffers. It is aligned so that two threads never share a cache line.
 #[repr(align(128))]
 struct ThreadState<M: SearchModel> {
+    /// The thread's own counts, and the results that the model remembers, such as recent verdicts.
     cache: M::Cache,
     /// The actions of one state. Empty between states.
     actions: Vec<M::Action>,
@@ -55,6 +60,7 @@ struct ThreadState<M: SearchModel> {
     changes: Vec<(StateHash, M::Change)>,
     /// The fingerprints of the successors that this thread recently gave to stateright.
     handed_over: RecentHashes,
+    /// The number of states that this thread has judged.
     visited: usize,
 }
 
@@ -73,6 +79,8 @@ impl<M: SearchModel> ThreadState<M> {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct StateWithHash<S> {
     state: S,
+    /// `hash.all` is the fingerprint. The model keys its caches by another hash in here, which
+    /// leaves out the parts that vary most, such as the network.
     hash: StateHash,
     /// The number of states on the path to this state, including itself.
     depth: usize,
@@ -112,7 +120,7 @@ impl<M: SearchModel> HashedModel<M> {
     }
 
     /// Judges and counts a state. Returns whether it is valid.
-    fn visit(&self, hashed: &StateWithHash<M::State>) -> bool {
+    fn judge_and_count(&self, hashed: &StateWithHash<M::State>) -> bool {
         // The search is ending anyway. `false` would report a violation.
         if self.model.stats().is_stopped() {
             return true;
@@ -159,7 +167,6 @@ impl<M: SearchModel> Model for HashedModel<M> {
 
         self.model.list_actions(cache, state, *hash, actions);
         let keep = |next: StateHash, change| {
-            // `all` is the hash of the whole state.
             handed_over.prefetch(next.all);
             changes.push((next, change));
         };
@@ -169,7 +176,8 @@ impl<M: SearchModel> Model for HashedModel<M> {
         // position as `None`.
         let is_searching = !self.is_over.load(Ordering::Relaxed);
         for (action, (hash, change)) in actions.drain(..).zip(changes.drain(..)) {
-            if is_searching && handed_over.test_and_set(hash.all) {
+            let is_known = is_searching && handed_over.test_and_set(hash.all);
+            if is_known {
                 transitions.push(None);
                 continue;
             }
@@ -197,7 +205,7 @@ impl<M: SearchModel> Model for HashedModel<M> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        vec![Property::always(PROPERTY, Self::visit)]
+        vec![Property::always(PROPERTY, Self::judge_and_count)]
     }
 }
 

@@ -1,10 +1,24 @@
-//! Type-erased systems.
+//! A [`ModelSystem`] without its types, as searches and simulations see it.
 //!
-//! The model, its searches and its simulations are compiled once, and cache results by the numbers
-//! of interned values. They call these traits only to compute a new step or to judge a new state.
-//! `typed` implements the traits for every [`ModelSystem`].
+//! Generic code is compiled again for each protocol, which slows down every build. So searches and
+//! simulations are compiled once. They keep nodes and messages as opaque values, whose types begin
+//! with `Any`, and call the system through the traits here. `typed` implements the traits for every
+//! `ModelSystem`.
 //!
-//! Keep generic code small: the compiler copies it for each protocol, which slows down every build.
+//! | type | has the system's |
+//! |---|---|
+//! | `SystemSpec` | constants and associated functions, which need no bounds |
+//! | `DynHandler` | state machines: it gives a node an input, and returns the *reaction* |
+//! | `DynStepper` | state machines too, but changes nodes in place, for simulations |
+//! | `DynObserver` | records of the past: the clients' history, and the *ghost*, the system's own record |
+//! | `DynJudge` | properties and goals |
+//! | `DynFormatter` | descriptions for reports |
+//!
+//! Most members without a comment only forward the item of `ModelSystem` that has their name, and
+//! are documented there.
+//!
+//! The clients' operations are a fixed list, the *plan*, and an operation is named by its index in
+//! it. A *session* is an ordered connection between two nodes, like TCP.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -40,12 +54,17 @@ pub(crate) struct SystemSpec {
     pub(crate) name: &'static str,
     pub(crate) about: &'static str,
     pub(crate) part_of: Option<&'static str>,
+    /// The state machine's assumptions about links, crashes and the size of the cluster.
     pub(crate) assumptions: Assumptions,
+    /// True if a handler may make a nondeterministic choice, of which a search tries every case.
     pub(crate) may_choose: bool,
     pub(crate) clients: Clients,
+    /// The way in which the state machine depends on clocks.
     pub(crate) clock: ClockUse,
+    /// True if a node keeps data outside its journal, where a crash may damage it.
     pub(crate) has_bulk: bool,
     pub(crate) has_long_seeds: bool,
+    /// True if the system promises that no reduction changes a verdict.
     pub(crate) vouches_for_reductions: bool,
     pub(crate) default_bounds: fn() -> Bounds,
     pub(crate) wide_bounds: fn() -> Bounds,
@@ -61,6 +80,7 @@ pub(crate) struct SystemSpec {
     pub(crate) bounds_are_for_all: bool,
     pub(crate) settings: fn() -> &'static [Setting],
     pub(crate) bugs: fn() -> &'static [Bug],
+    /// The cluster sizes and settings from which a simulation chooses at random.
     pub(crate) draws: fn() -> SeedParams,
     pub(crate) refuses: fn(&Bounds) -> Option<String>,
     pub(crate) needs: fn(&str) -> &'static [(Limit, u8)],
@@ -70,10 +90,14 @@ pub(crate) struct SystemSpec {
     /// The name of the state machine.
     pub(crate) machine: &'static str,
     pub(crate) usual_start: fn(&Bounds) -> Option<&'static str>,
+    /// The names and descriptions of the prefixes.
     pub(crate) prefixes: fn() -> Vec<(&'static str, &'static str)>,
+    /// Creates the system for these bounds and this seeded bug.
     pub(crate) build: fn(&Bounds, Option<&'static str>) -> Arc<dyn DynSystem>,
+    /// Like `build`, with a workload's operations as the plan. `None` if the system lacks one of
+    /// them.
     pub(crate) build_for: WorkloadBuilder,
-    /// The sources of a simulation's operations. Each seed chooses one at random. `None` stands for
+    /// The sources of operations, of which each simulation chooses one at random. `None` stands for
     /// the system's own plan.
     pub(crate) workloads: &'static [Option<&'static SimWorkload>],
     pub(crate) config: fn(&Bounds, Option<&'static str>, NodeId) -> Box<dyn Any + Send>,
@@ -87,7 +111,7 @@ impl SystemSpec {
         Self::converted::<S, S>()
     }
 
-    /// Builds a spec with the metadata of `S`, and the nodes, prefixes and judgements of `W`. `S`
+    /// Builds a spec with the metadata of `S`, and the nodes, prefixes and properties of `W`. `S`
     /// is a part of `W`, such as only the elections of Zab, and shares its compiled code.
     pub(crate) fn converted<S: ModelSystem, W: ModelSystem + From<S>>() -> Self {
         SystemSpec {
@@ -154,48 +178,63 @@ impl SystemSpec {
         system.unwrap_or_else(|| (self.build)(bounds, bug))
     }
 
-    /// Returns the bounds of the system's predefined searches whose goals this search must reach
-    /// too. They have the same settings and start, and no larger budgets for the events that drive
-    /// the system.
+    /// Returns the bounds of the predefined searches that are *comparable* to a search with these
+    /// `bounds` and the prefix `from`.
+    ///
+    /// A user's bounds may be too tight for a goal, and a miss then proves nothing. But the
+    /// predefined searches are known to reach their goals. So a miss counts if the user's search
+    /// can do all that one of them can. That is taken to be so if the predefined search has:
+    ///
+    /// 1. the same settings, and the same limit on the messages in flight;
+    /// 2. the same prefix;
+    /// 3. no more nodes, timeouts and ticks, since these drive the system.
     pub(crate) fn comparable_searches(&self, bounds: &Bounds, from: Option<&str>) -> Vec<Bounds> {
-        const DRIVES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Ticks];
+        const DRIVING_LIMITS: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Ticks];
         let settings = (self.settings)();
-        // The values that two comparable searches must share.
-        let chosen = |bounds: &Bounds| -> Vec<u8> {
+        let configuration_of = |bounds: &Bounds| -> Vec<u8> {
             let names = settings.iter().map(|setting| setting.name);
-            let own = names.map(|name| bounds.setting(settings, name));
-            own.chain([bounds.get(Limit::InFlight)]).collect()
+            let values = names.map(|name| bounds.setting(settings, name));
+            values.chain([bounds.get(Limit::InFlight)]).collect()
         };
-        let wanted = chosen(bounds);
+        let configuration = configuration_of(bounds);
 
         // A prefix may use up the first writes, and a setting may make them fail. A goal may then
         // take as many writes as the predefined search has, so this search must allow those too.
-        let is_plain = from.is_none() && wanted == chosen(&(self.default_bounds)());
-        let mut drives = DRIVES.to_vec();
+        let is_plain =
+            from.is_none() && configuration == configuration_of(&(self.default_bounds)());
+        let mut driving = DRIVING_LIMITS.to_vec();
         if !is_plain {
-            drives.push(Limit::Operations);
+            driving.push(Limit::Operations);
         }
 
-        let has = |usual: &Bounds| {
-            bounds.nodes >= usual.nodes
-                && drives
+        let is_no_wider = |other: &Bounds| {
+            bounds.nodes >= other.nodes
+                && driving
                     .iter()
-                    .all(|limit| bounds.get(*limit) >= usual.get(*limit))
+                    .all(|limit| bounds.get(*limit) >= other.get(*limit))
         };
-        let own_start = |usual: &Profile| match usual.from {
+        // `START` is the name of the empty prefix.
+        let prefix_of = |profile: &Profile| match profile.from {
             Some(from) => Some(from).filter(|from| *from != START),
-            None => (self.usual_start)(&usual.bounds),
+            None => (self.usual_start)(&profile.bounds),
         };
-        let whole = Profile::new(WHOLE, (self.default_bounds)());
-        let usual = (self.profiles)().into_iter().chain([whole]);
-        usual
-            .filter(|it| chosen(&it.bounds) == wanted && own_start(it) == from && has(&it.bounds))
+
+        // The default bounds count as a predefined search too.
+        let of_default_bounds = Profile::new(WHOLE, (self.default_bounds)());
+        let predefined = (self.profiles)().into_iter().chain([of_default_bounds]);
+        predefined
+            .filter(|it| {
+                configuration_of(&it.bounds) == configuration
+                    && prefix_of(it) == from
+                    && is_no_wider(&it.bounds)
+            })
             .map(|it| it.bounds)
             .collect()
     }
 
     /// Returns the reason why the system cannot have events of this kind, if there is one.
     pub(crate) fn lacks(&self, limit: Limit) -> Option<&'static str> {
+        // The plan needs one operation, to show whether clients retry.
         let system = || (self.build)(&(self.default_bounds)().with(Limit::Operations, 1), None);
         use Limit::*;
         let Assumptions {
@@ -274,14 +313,19 @@ pub(crate) trait DynHandler: Send + Sync {
 
     fn judges_without_names(&self) -> bool;
 
+    /// The configurations of all nodes as text, so that two systems can be compared.
     fn configs(&self) -> String;
 
     fn clock_at_start(&self, id: NodeId) -> Clock;
 
+    /// Starts a node with an empty disk.
     fn start(&self, id: NodeId, settings: &Settings) -> RawReaction;
 
+    /// Gives an input to a copy of the node.
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction;
 
+    /// Sorts the messages that the node *holds* until a disk write completes. Nodes that differ
+    /// only in their order then become equal.
     fn arrange_held(&self, node: &AnyNode, form: HeldMessages) -> AnyNode;
 
     /// Returns a stepper, which changes nodes in place, for a cluster that keeps no earlier state.
@@ -294,14 +338,17 @@ pub(crate) trait DynHandler: Send + Sync {
     /// Like [`DynHandler::react`], but describes the step for a script.
     fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition;
 
+    /// The rules by which a server treats this node if it has lost its data folder.
     fn folder_guard(&self, id: NodeId) -> FolderGuard;
 
+    /// Returns whether the node is still repairing a damaged disk.
     fn repairs(&self, id: NodeId, node: &AnyNode) -> bool;
 
     fn leads(&self, id: NodeId, node: &AnyNode) -> bool;
 
     fn ignores_persists(&self, at: NodeRef<'_>) -> bool;
 
+    /// Returns whether the system declares that the message can never affect its receiver again.
     fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool;
 
     fn is_due(&self, state: &AnyCluster, node: NodeId, timer: TimerName) -> bool;
@@ -319,8 +366,8 @@ pub(crate) trait DynStepper {
         effects: &mut StepEffects,
     );
 
-    /// Shows the last reaction to the *ghost*, the system's record of past events. Also returns
-    /// whether the ghost may have changed.
+    /// Records the last reaction in the ghost. Returns whether the ghost may have changed, and any
+    /// violation.
     fn observe(
         &self,
         ghost: &mut AnyValue,
@@ -335,19 +382,20 @@ pub(crate) trait DynStepper {
 /// The effects of a step that changed a node in place.
 #[derive(Default)]
 pub(crate) struct StepEffects {
+    /// True if anything about the node has changed, including its timers and its disk.
     pub(crate) changed: bool,
-    /// True if the state machine has changed, or its visibility to properties has.
-    pub(crate) shows_other: bool,
-    /// True if a persist completed, or the disk was damaged.
+    /// True if properties would see another state machine. They see none while a node's outputs
+    /// wait for its disk, so the start and the end of such a wait count too.
+    pub(crate) changes_shown: bool,
+    /// True if a disk write completed, or the disk was damaged.
     pub(crate) wrote: bool,
-    /// Intermediate durable states, oldest first, then the outputs.
     pub(crate) outputs: Vec<AnyOutput>,
     pub(crate) timers: Vec<TimerChange>,
 }
 
 impl StepEffects {
     pub(crate) fn clear(&mut self) {
-        (self.changed, self.shows_other, self.wrote) = (false, false, false);
+        (self.changed, self.changes_shown, self.wrote) = (false, false, false);
         self.outputs.clear();
         self.timers.clear();
     }
@@ -366,7 +414,9 @@ impl StepEffects {
 pub(crate) struct AnyClientOp {
     pub(crate) client: usize,
     pub(crate) is_first_of_client: bool,
+    /// True if the operation only reads.
     pub(crate) read: bool,
+    /// An operation that must be invoked first.
     pub(crate) follows: Option<usize>,
     /// True if a client may retry while the first attempt may still take effect.
     pub(crate) may_retry: bool,
@@ -392,26 +442,28 @@ pub(crate) enum AnyInput<'a> {
     Crash(u8),
     /// Like `Crash`, and the data outside the journal is damaged.
     Damage(u8),
+    /// A crash, and a restart with an empty disk.
     LoseFolder,
     /// The operation, and the number of earlier requests for it.
     Request(u8, u8),
-    /// A repeat of the operation, outside the history. Its response has this number as its
-    /// `operation`.
+    /// An operation that a simulation sends again as further load, outside the history, and a fresh
+    /// number for it. The response names that number in place of the operation.
     Repeat(u8, u32),
+    /// The index of an operator's request.
     Administer(u8),
+    /// The session with this peer is up (`true`) or over (`false`).
     Link(NodeId, bool),
     Tick,
-    /// The case of the choice that the node waits for.
+    /// The case to take in the nondeterministic choice that the node waits for.
     Choose(u8),
 }
 
-/// A node's reaction to an input, before it is interned.
+/// A node's reaction to an input, before a search stores it in its cache.
 pub(crate) struct RawReaction {
     /// The node after the reaction; `None` if it is unchanged.
     pub(crate) node: Option<AnyNode>,
     /// True if durable state changed, even temporarily.
     pub(crate) wrote: bool,
-    /// Intermediate durable states, oldest first, then the outputs.
     pub(crate) outputs: Vec<AnyOutput>,
     pub(crate) timers: Vec<TimerChange>,
 }
@@ -419,14 +471,16 @@ pub(crate) struct RawReaction {
 /// A timer that a machine set, or cancelled if there is no span.
 pub(crate) type TimerChange = (TimerName, Option<Span>);
 
+/// Something that a step of a node makes visible, in the order of these events.
 #[derive(Debug)]
 pub(crate) enum AnyOutput {
-    /// A [`Shared`] handle to a durable state.
+    /// A [`Shared`] handle to a state that the disk passed through, if several writes completed in
+    /// one step. The ghost must see each of them.
     Durable(AnyValue),
     Send(Shared<AnyEnvelope>),
     Answer(AnyAnswer),
-    /// The step has violated a rule, which counts if [`DynJudge::applies`] in the state before the
-    /// step.
+    /// The step has violated a *rule*, a property of a single step. That counts only if the rule
+    /// [`DynJudge::applies`] in the state before the step.
     BrokenRule(Box<Violation>),
 }
 
@@ -455,11 +509,13 @@ impl AnyOutput {
 
 /// Observes events: maintains the ghost and the clients' history.
 pub(crate) trait DynObserver: Send + Sync {
+    /// Returns whether the ghost has recorded nothing yet.
     fn is_initial(&self, ghost: &AnyValue) -> bool;
 
+    /// The history in which no operation was invoked yet.
     fn first_history(&self) -> AnyHistory;
 
-    /// Observes the outputs of the start, then every node.
+    /// Creates the ghost, and shows it the start of all nodes.
     fn observe_start(&self, nodes: &[AnyNode], outputs: &[AnyOutput])
     -> (AnyValue, FirstViolation);
 
@@ -472,6 +528,7 @@ pub(crate) trait DynObserver: Send + Sync {
         only: OnlyProperty,
     ) -> GhostUpdate;
 
+    /// Adds a step's requests and responses to the history, and checks it.
     fn update_history(
         &self,
         history: &mut AnyHistory,
@@ -498,19 +555,24 @@ pub(crate) trait DynObserver: Send + Sync {
 /// histories.
 pub(crate) type HistoryVerdict = Option<Result<(), Violation>>;
 
-/// The two kinds of property of a history: the order of operations, and Fail Means Never.
+/// The two kinds of property of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HistoryCheck {
+    /// Linearizability or serializability.
     Order,
+    /// Fail Means Never: an operation that was reported as failed never takes effect.
     Failures,
 }
 
 /// The only property to judge, if not all.
 pub(crate) type OnlyProperty = Option<&'static str>;
 
+/// The new ghost, or `None` if it is unchanged, and any violation.
 pub(crate) type GhostUpdate = (Option<AnyValue>, FirstViolation);
 
-/// The index of the first event that broke a property, with the violation.
+/// The first violation in a step, if any, with its position: 0 for the change of the node itself,
+/// and n for its nth output. The positions decide between a violation in the ghost and one in the
+/// history.
 pub(crate) type FirstViolation = Option<(usize, Violation)>;
 
 /// The events of one step that concern the clients' history.
@@ -518,39 +580,45 @@ pub(crate) struct ClientEvents<'a> {
     pub(crate) node: NodeId,
     /// True if the node crashed first, and forgot its requests.
     pub(crate) forgot: bool,
+    /// The operation that the node has received in this step.
     pub(crate) request: Option<usize>,
     pub(crate) outputs: &'a [AnyOutput],
     /// True if the step's responses do not reach their clients.
     pub(crate) answer_lost: bool,
-    /// True if a long history is judged later, because each verdict takes a search of its own.
+    /// True in a simulation. A history of more than 32 operations is then checked only at the end,
+    /// because each verdict takes a whole search for an order.
     pub(crate) defers_long_history: bool,
 }
 
 /// Evaluates the system's properties, goals and conditions on type-erased states.
 pub(crate) trait DynJudge: Send + Sync {
-    /// The invariants, then the weaknesses.
+    /// The usual properties, then the optional ones.
     fn properties(&self) -> Vec<AnyProperty>;
 
     fn goals(&self) -> Vec<AnyGoal>;
 
+    /// Returns whether the state reaches the goal at `index`.
     fn is_reached(&self, index: usize, state: &AnyCluster) -> bool;
 
     /// Judges one node, a pair, or the whole cluster if `nodes` is empty. A property of the final
     /// state is judged as if the cluster stayed in this state.
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement;
 
-    /// The properties about steps that apply only in some states.
+    /// The properties of single steps that apply only in some states.
     fn conditional_rules(&self) -> Vec<&'static str>;
 
+    /// Returns whether the state meets the property's condition, or the property has none.
     fn applies(&self, property: &str, state: &AnyCluster) -> bool;
 
     fn shows(&self, feature: &str, state: &AnyCluster) -> bool;
 
-    /// Returns whether the recovery property at `index` demands a path from this state.
-    fn is_from(&self, index: usize, state: &AnyCluster) -> bool;
+    /// Returns whether the recovery property at `index` applies to this state. A *recovery
+    /// property* demands a path without faults from such a state to a target, such as a state with
+    /// a leader.
+    fn is_recovery_start(&self, index: usize, state: &AnyCluster) -> bool;
 
     /// Returns whether this state is a target of the recovery property at `index`.
-    fn is_to(&self, index: usize, state: &AnyCluster) -> bool;
+    fn is_recovery_target(&self, index: usize, state: &AnyCluster) -> bool;
 
     fn may_end(&self, state: &AnyCluster) -> bool;
 
@@ -572,6 +640,7 @@ pub(crate) trait DynJudge: Send + Sync {
 
     fn growth(&self, operations: &[usize]) -> Growth;
 
+    /// Measures a node, so that a simulation can find leaks.
     fn size(&self, node: &AnyNode) -> NodeSize;
 }
 
@@ -597,7 +666,9 @@ pub(crate) struct AnyProperty {
 /// A `Check` without its functions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CheckKind {
+    /// Checked during each step, while the ghost is updated.
     Observed,
+    /// Checked during each step, while the history is updated.
     History(HistoryCheck),
     Cluster,
     Node,
@@ -608,7 +679,9 @@ pub(crate) enum CheckKind {
 /// The fields of a `Recovery` that do not depend on the system's types.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecoveryRules {
+    /// The target in words.
     pub(crate) goal: &'static str,
+    /// Derives the bounds of a recovery path from those of the search.
     pub(crate) grant: fn(Bounds) -> Bounds,
     /// True if nodes that stopped for good restart first.
     pub(crate) repairs: bool,
@@ -644,6 +717,7 @@ pub(crate) trait DynFormatter: Send + Sync {
 
     fn describe_timer(&self, node: &AnyNode, timer: TimerName) -> String;
 
+    /// Describes one case of the choice that the node waits for.
     fn describe_case(&self, node: &AnyNode, case: u8) -> String;
 
     /// The message of a panic while the state is formatted, if there is one.
@@ -678,7 +752,7 @@ pub(crate) enum StepPattern {
     /// Exactly this step, or `None` if no such step exists.
     Exact(Option<ModelStep>),
     /// Delivers the messages between these nodes and completes their writes, until nothing is left.
-    /// Matching messages stay, and with sessions everything queued behind them. The timer, if any,
-    /// expires when nothing else is possible.
+    /// Messages that match the filter are not delivered, and in a session they block the later
+    /// ones. The timer, if any, expires when nothing else is possible.
     Settle(Vec<NodeId>, MessageFilter, Option<TimerName>),
 }

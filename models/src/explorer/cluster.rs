@@ -1,13 +1,17 @@
-//! The states of a cluster, for stepping by hand in `tribunal explore`. A *model* here is the state
-//! space of the cluster under some bounds and reductions.
+//! The states of a cluster, for stepping by hand in `tribunal explore`. `ExploredState` documents
+//! the methods.
 //!
-//! A user may take every step that a check or a simulation could take, so the steps come from a
-//! model without budgets and almost without reductions.
+//! The explorer uses two kinds of model:
 //!
-//! A user may also ask for a path to a *target*: a goal, or a violation of a property. That search
-//! uses the model of a check. A check restarts if one of its shortcuts turns out to be unsound, but
-//! this search cannot. So it takes shortcuts only if the system has promised that they are sound
-//! (`VOUCHES_FOR_REDUCTIONS`).
+//! - The user may take every step that a check or a simulation could take. So these steps come from
+//!   a model with unlimited bounds, and almost without *reductions*, which skip states.
+//! - The user may also ask for a path to a *target*: a goal, or a violation of a property. That
+//!   search needs the reductions of a check to be fast. But a check restarts if a reduction turns
+//!   out to be unsound, and this search cannot. So it uses most of them only if the system
+//!   *vouches* that they are sound.
+//!
+//! A *recovery property* is a liveness property. It demands that the cluster can still reach a good
+//! state once faults stop, so judging one state takes a search.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -36,7 +40,7 @@ use crate::state::read_tracking::Parts;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::{AnyModel, Settings};
 
-/// The time for judging the properties about paths in one state.
+/// The time for judging the recovery properties in one state.
 const RECOVERY_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The models that all states of one exploration share.
@@ -49,7 +53,8 @@ struct ExploredModels {
     by_hand: AnyModel,
     /// True if a request that is refused at once is left out.
     skips_refusals: bool,
-    /// The model for each target. Its cache is never freed, so later searches reuse it.
+    /// The model for each target. The memory of a model's cache is never freed, so a new model for
+    /// each search would leak. Later searches for the same target reuse this one.
     searches: Mutex<BTreeMap<&'static str, AnyModel>>,
 }
 
@@ -66,48 +71,26 @@ pub(crate) fn explore_cluster(
     options: &CheckOptions,
     operations: Option<&[WorkloadOp]>,
 ) -> CheckResult<Exploration> {
-    // Keep plain states without a cache. The search for a target interns its own copy.
+    // The states of this model own their nodes and messages, and share no cache.
     let options = CheckOptions {
         interned: false,
         ..options.clone()
     };
-    let check = ClusterCheck::new(spec, &options, operations)?;
-    let (prefix, bug, check) = (check.prefix_steps(), check.run.bug, check.model);
-    // Allow any number of every event, except the faults that the system does not have.
-    let mut bounds = unlimited(options.bounds);
-    for limit in [Limit::Crashes, Limit::Halts, Limit::Damages] {
-        if spec.lacks(limit).is_some() {
-            bounds = bounds.with(limit, 0);
-        }
-    }
-    let settings = Settings {
-        bounds,
-        // With `at_once`, a harmless persist completes without a step of its own. Keep the check's
-        // setting, so that the paths of searches can be followed by hand.
-        reductions: Reductions {
-            at_once: check.settings.reductions.at_once,
-            ..Reductions::NONE
-        },
-        ..check.settings
-    };
-    // The 0 is the salt for fingerprints.
-    let by_hand = AnyModel::new(Arc::clone(&check.system), spec, settings, 0);
-    let mut by_hand = by_hand.judging_only(check.only);
-    // Report a *dead* message, which the system declares harmless, if it has an effect after all.
-    // That declaration only holds without a seeded bug.
-    by_hand.judges_dead = bug.is_none();
-    // Share the checks of the properties about paths, which ask whether the cluster can still
-    // recover.
-    by_hand.recoveries = check.recoveries.clone();
+    let built = ClusterCheck::new(spec, &options, operations)?;
+    let (prefix, bug, check) = (built.prefix_steps(), built.run.bug, built.model);
+    let by_hand = by_hand_model(spec, &check, options.bounds, bug);
+
     let own = check.properties.iter().map(|it| (it.name, it.about));
     let judged = own.chain(BUILT_IN).chain([ABOUT_DEAD_MESSAGES]);
-    let judged = judged.filter(|(name, _)| check.may_break(name));
+    let judged = judged.filter(|(name, _)| check.checks_property(name));
     let goals = check.goals.iter().map(|it| (it.name, it.about));
     let properties = AboutProperty::list(judged, goals);
+
+    // With a script, real processes can follow the user's steps. They are configured from its
+    // bounds, so those must be the user's and not the unlimited ones.
     let mut script = by_hand.script(&StatePath::new(&by_hand));
-    // Real processes are configured from the script's bounds, so those must be the user's and not
-    // the unlimited ones.
     script.bounds = options.bounds;
+
     let state = by_hand.start.clone();
     let models = Arc::new(ExploredModels {
         spec: *spec,
@@ -125,9 +108,45 @@ pub(crate) fn explore_cluster(
     })
 }
 
+/// Builds the model that lists the steps for the user, from the model of a check.
+fn by_hand_model(
+    spec: &SystemSpec,
+    check: &AnyModel,
+    user_bounds: Bounds,
+    bug: Option<&'static str>,
+) -> AnyModel {
+    // Allow any number of every event, except the faults that the system does not have.
+    let mut bounds = unlimited(user_bounds);
+    for limit in [Limit::Crashes, Limit::Halts, Limit::Damages] {
+        if spec.lacks(limit).is_some() {
+            bounds = bounds.with(limit, 0);
+        }
+    }
+    let settings = Settings {
+        bounds,
+        // With `at_once`, some disk writes complete without a step of their own. Keep the check's
+        // choice, so that the paths of searches can be followed by hand.
+        reductions: Reductions {
+            at_once: check.settings.reductions.at_once,
+            ..Reductions::NONE
+        },
+        ..check.settings
+    };
+
+    let salt = 0;
+    let model = AnyModel::new(Arc::clone(&check.system), spec, settings, salt);
+    let mut model = model.judging_only(check.only);
+    // Report a *dead* message, which the system declares harmless, if it has an effect after all.
+    // That declaration only holds without a seeded bug.
+    model.checks_dead_messages = bug.is_none();
+    model.recoveries = check.recoveries.clone();
+    model
+}
+
 impl ClusterState {
     fn shared(models: Arc<ExploredModels>, mut state: AnyCluster) -> Arc<dyn ExploredState> {
-        // Refill the budgets after each step, so that they never run out.
+        // A state counts down the events that the bounds allow. Refill these budgets after each
+        // step, so that they never run out.
         state.reset_budget(&models.by_hand.settings.bounds);
         let actions = OnceLock::new();
         Arc::new(ClusterState {
@@ -137,6 +156,7 @@ impl ClusterState {
         })
     }
 
+    /// The steps that the user may take. There are none after a panic, or in a stuck cluster.
     fn enabled(&self) -> &[Action] {
         self.actions.get_or_init(|| {
             let (model, state) = (&self.models.by_hand, &self.state);
@@ -146,23 +166,15 @@ impl ClusterState {
                 return actions;
             }
             model.list_enabled(state, &mut actions);
-            // Add the new attempts after a definite refusal (*renewals*), which otherwise only
-            // simulations make. No request is possible while a node waits for a free choice.
-            let may_renew = |index: &usize| {
-                model.undecided_node(state).is_none() && model.may_renew(state, *index)
-            };
-            for index in (0..model.plan.len()).filter(may_renew) {
-                // With `false`, this is a new attempt and not a retry.
-                let ask = |node| model.action(state, ModelStep::request(index, node, false));
-                actions.extend(state.running().map(ask));
-            }
+            add_renewals(model, state, &mut actions);
 
-            // Steps that only spend a budget would crowd out the others.
+            // Duplicates and requests that change nothing would crowd out the other steps.
             actions.retain(|action| match action.step {
                 ModelStep::Deliver { copy: true, .. } => !action.is_no_op(),
                 _ => !(self.models.skips_refusals && action.is_futile_request(state)),
             });
-            // List last the pseudo-step that declares the cluster stuck.
+            // `Stuck` is no real event. It is offered if the cluster can make no more progress, and
+            // taking it shows the violation of No Stuck State. List it last.
             actions.sort_by_key(|action| action.step == ModelStep::Stuck);
             actions
         })
@@ -176,6 +188,21 @@ impl ClusterState {
     }
 }
 
+/// Adds the *renewals*: a client sends an operation again after a node has definitely refused it.
+/// Searches lack these steps, but a path from a simulation may have them.
+fn add_renewals(model: &AnyModel, state: &AnyCluster, actions: &mut Vec<Action>) {
+    // Nothing else can happen while a handler waits for a nondeterministic choice.
+    let may_renew =
+        |index: &usize| model.undecided_node(state).is_none() && model.may_renew(state, *index);
+    // `plan` lists the clients' operations.
+    for index in (0..model.plan.len()).filter(may_renew) {
+        // Unlike a retry, a renewal cannot overlap an earlier request.
+        let is_retry = false;
+        let ask = |node| model.action(state, ModelStep::request(index, node, is_retry));
+        actions.extend(state.running().map(ask));
+    }
+}
+
 impl ExploredState for ClusterState {
     fn actions(&self) -> Vec<String> {
         let describe = |action| self.models.by_hand.describe_action(&self.state, action);
@@ -186,6 +213,9 @@ impl ExploredState for ClusterState {
         let (model, action) = (&self.models.by_hand, self.enabled().get(index)?);
         let before = self.unbroken();
         let after = model.successor(&before, action);
+
+        // The browser shows a step at its node or at its message. A slot is a message's place in
+        // the network. A broken connection is shown at the first of its two nodes.
         let (node, slot) = match action.step {
             ModelStep::Deliver { slot, .. } | ModelStep::Lose { slot } => (None, Some(slot)),
             ModelStep::Break { a, .. } => (Some(a), None),
@@ -251,11 +281,12 @@ impl ExploredState for ClusterState {
             broken: model.violations(&state),
             undecided: Vec::new(),
         };
+
         let began = Instant::now();
         for recovery in model.recoveries.iter().flatten() {
             match recovery.query(&state, || began.elapsed() > RECOVERY_TIME_MAX) {
                 PathVerdict::Violated => view.broken.push(recovery.violation(&state)),
-                PathVerdict::Open => view.undecided.push(recovery.property),
+                PathVerdict::Undecided => view.undecided.push(recovery.property),
                 PathVerdict::Holds | PathVerdict::Skipped => {}
             }
         }
@@ -266,24 +297,35 @@ impl ExploredState for ClusterState {
         let models = &self.models;
         let build = || {
             let mut model = models.check.uncached().judging_only(Some(target));
-            // Assume that the properties read everything, which turns off the shortcuts.
-            model.read = Parts::ALL.only_if(!model.is_vouched_for);
+            // Most reductions apply only if they are enabled below, and no property reads a part of
+            // the state that they affect. So pretending that everything is read turns them off.
+            model.read = match model.is_vouched_for {
+                true => Parts::NONE,
+                false => Parts::ALL,
+            };
             model.settings.reductions = Reductions {
                 at_once: model.settings.reductions.at_once,
+                // Dead messages must stay if they may have an effect, or if that is the target.
                 dead: model.is_vouched_for
                     && models.bug.is_none()
                     && target != ABOUT_DEAD_MESSAGES.0,
                 ..Reductions::ALL
             };
-            // Cache states for one thread.
-            model.interning(1).with_recoveries(&models.spec, models.bug)
+            let threads = 1;
+            model
+                .interning(threads)
+                .with_recoveries(&models.spec, models.bug)
         };
         let mut searches = models.searches.lock();
         let mut model = searches.entry(target).or_insert_with(build).fresh_copy();
         drop(searches);
+
+        // Start from this state. Check all of its nodes, and not only those that the last action
+        // changed.
         model.start = model.intern_state(&self.unbroken());
         model.start.reset_budget(budget);
         model.start.touched = ALL_TOUCHED;
+
         let goal = model.goals.iter().position(|goal| goal.name == target);
         let is_target = |state: &AnyCluster| match goal {
             Some(goal) => model.system.is_reached(goal, state),
@@ -294,6 +336,7 @@ impl ExploredState for ClusterState {
                     || recoveries.any(|it| it.judge(state, is_stopped).is_some())
             }
         };
+
         let needs = goal.map_or(&[][..], |goal| model.goals[goal].needs);
         // Do not search for a goal that needs higher bounds, unless it is reached already.
         if !model.settings.bounds.allows(needs) && !is_target(&model.start) {

@@ -1,18 +1,36 @@
-//! The directions in which a generated search may widen, and their prices. A *mix* is the recipe of
-//! a search: a starting search plus added features. The starting search is a *base*, which is
-//! minimal, or a *written search*, which the system has predefined.
+//! Decides how the searches that a default check generates may grow, and which of them runs first.
 //!
-//! The cheapest search comes first, but not all states are worth the same. Most published bugs need
-//! a few writes, reads and timeouts, and at most one fault. So each fault multiplies the price of a
-//! search's states.
+//! The recipe of a search is a *mix*: an *origin*, plus *features*. The origin is a small search (a
+//! *base*), or a search that the system predefines (a *written search*). A feature is a kind of
+//! event, such as a crash. If its `event` is `None`, it is a setting. `Ingredients` lists a
+//! system's origins and features.
+//!
+//! A *direction* widens a mix by one step. It either adds a feature, or makes disk writes *staged*:
+//! a write then completes in a step of its own, and not at once (*atomic*).
+//!
+//! # Prices
+//!
+//! The search with the lowest *price* runs first. That is its expected number of states, but not
+//! all states are worth the same. Most published bugs need a few writes, reads and timeouts, and at
+//! most one fault. So faults and further events multiply the price. For 10,000 expected states:
+//!
+//! | added to a base | price |
+//! |---|---|
+//! | 2 writes | 10,000 |
+//! | 3 writes | 10,000 × 4 |
+//! | 2 writes, 1 crash | 10,000 × 3 |
+//! | 2 writes, 1 crash, staged disk writes | 10,000 × 3 × 3 |
+//!
+//! A system that declares its own bases, as Raft does, has a simpler rule. See
+//! `THIRD_FEATURE_FACTOR`.
 
 use super::Ingredients;
 use super::mix::{Direction, Mix, Origin};
 use super::sizes::Prediction;
 use crate::definition::bounds::Limit;
 
-/// The maximum number of added faults or operator requests of one kind. A node needs three changes
-/// to join, to vote and to leave.
+/// The maximum number of added faults or operator requests of one kind. A node needs three
+/// membership changes: to join, to become a voter, and to leave.
 pub(super) const FAULTS_MAX: u8 = 3;
 
 /// The maximum number of added events of each kind in [`WORK`]. Only a protocol with hardly any
@@ -35,21 +53,22 @@ const WORK: [Limit; 5] = [
 /// The events that are added to a written search. Each can disturb nearly any work of a protocol.
 const DISTURBANCES: [Limit; 3] = [Limit::Elections, Limit::Timers, Limit::Crashes];
 
-/// The factors on the price for staged persists, and for a setting. A *staged* write to disk
-/// completes in a step of its own, and an *atomic* one in the step that requests it.
+/// The factors on the price for staged disk writes, and for a setting.
 const STAGED_FACTOR: u64 = 3;
 const SETTING_FACTOR: u64 = 6;
 
 /// The factor for a search that is expected to have no other states than a narrower one.
 const IDLE_FACTOR: u64 = 16;
 
-/// The price doubles for each step of this many percent in the kinds of steps that a search is
-/// expected to lack. More writes without any election lead to many states, but to nothing new.
+/// A search is expected to lack some percentage of the kinds of steps, such as votes, that other
+/// searches from its origin took. Its price doubles for each 10 percent. More writes without any
+/// election lead to many states, but to nothing new.
 const MISSING_KINDS_TO_DOUBLE: u32 = 10;
 
-/// The factor for each feature after the second, in a system with its own bases. Those bases do
-/// real work already, and have many features. Nearly all bugs that we planted there needed only two
-/// features at once.
+/// The only factor in a system that declares its own bases. It applies to each distinct feature
+/// after the second. Such a base does real work already, and the system has many features to
+/// combine. Nearly all bugs that we planted there needed only two features at once, so all pairs
+/// come first.
 const THIRD_FEATURE_FACTOR: u64 = 16;
 
 impl Ingredients {
@@ -73,8 +92,8 @@ impl Ingredients {
         directions
     }
 
-    /// Returns whether searches from this origin start with atomic persists, and add staged
-    /// persists as a direction. Two nodes get deep enough with staged persists from the start.
+    /// Returns whether searches from this origin start with atomic disk writes, which leave fewer
+    /// states. Two nodes have so few states that they can afford staged writes from the start.
     pub(super) fn begins_atomic(&self, origin: Origin) -> bool {
         matches!(origin, Origin::Base(index) if self.bases[index].profile.bounds.nodes > 2)
     }
@@ -94,12 +113,14 @@ impl Ingredients {
             Origin::WrittenAsInServers(_) => false,
         };
         let most = match feature.event {
+            // A setting is either on or off.
             None => 1,
             Some(Limit::InFlight) => ROOM_MAX,
             Some(limit) if WORK.contains(&limit) => WORK_MAX,
             Some(_) => FAULTS_MAX,
         };
 
+        // Two features exclude each other if they give different values to one setting.
         let mut present = mix.features.iter();
         let is_excluded = present.any(|other| self.are_exclusive(*other, index));
         is_offered && mix.count_of(index) < most && !is_excluded
@@ -109,9 +130,8 @@ impl Ingredients {
     /// Cheaper searches run first.
     pub(super) fn price(&self, mix: &Mix, prediction: Prediction) -> u64 {
         let mut factors = Vec::new();
-        // A system that declares its own bases aims at covering all pairs of features, so only
-        // further features cost extra.
-        if self.is_declared() {
+        let has_own_bases = self.is_declared();
+        if has_own_bases {
             factors.extend(mix.counts().skip(2).map(|_| THIRD_FEATURE_FACTOR));
         } else {
             let events = mix
@@ -139,9 +159,11 @@ fn factor_of(event: Option<Limit>, count: u8) -> u64 {
         Some(Limit::Operations | Limit::Ticks) => (2, 4),
         Some(Limit::Reads) => (2, 8),
         Some(Limit::InFlight) => (1, 6),
-        // A session can lose a message only by breaking.
+        // These are the cheapest faults. A broken connection counts as one of them, because a
+        // system with connections has no other way to lose a message.
         Some(Limit::Crashes | Limit::Breaks) => (0, 3),
-        // Anything that is unsafe after a halt is also unsafe while the node is only slow.
+        // A node that stops for good (a *halt*) looks like a slow one, which every search has. So a
+        // halt shows no new violation of safety, and is the most expensive fault.
         Some(Limit::Halts) => (0, 24),
         Some(_) => (0, 6),
     };

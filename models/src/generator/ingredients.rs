@@ -1,6 +1,20 @@
-//! Collects the bases and features from which a system's searches are generated: the declared ones,
-//! or else derived ones. A *base* is a small search to start from, a *feature* is an event or a
-//! setting to add, and a *written search* is a profile that the system defines.
+//! Collects the material from which a default check generates a system's searches.
+//!
+//! The generator starts from a small search, a *base*, and *widens* it by adding *features*. A
+//! feature is a kind of event (a `Limit`), or a setting. The recipe of a search is a *mix*. For
+//! example:
+//!
+//! ```text
+//! base       2 nodes, 1 election
+//! features   crashes, crashes, pre-vote
+//! bounds     2 nodes, 1 election, 2 crashes, pre-vote=1
+//! ```
+//!
+//! A system may *declare* its bases. Otherwise they are *derived* from its default bounds
+//! (`derived.rs`). The generator also widens the system's predefined searches, called *written*
+//! here.
+//!
+//! All generated searches together have a *budget* of states, of which each base gets a share.
 
 use super::derived;
 use super::mix::{Direction, Mix};
@@ -11,8 +25,9 @@ use crate::definition::features::Feature;
 use crate::erased::dyn_system::SystemSpec;
 use crate::registry::System as _;
 
-/// The number of ticks by which a derived base widens at once. All clocks share the ticks, and
-/// nothing expires after one or two.
+/// The number of clock ticks that one feature adds to a derived base. The bound counts the ticks of
+/// all nodes together, so nothing expires after one or two. A declared base can have the ticks that
+/// its system needs from the start, and grows by one.
 const TICKS_AT_ONCE: u8 = 6;
 
 /// The bases, written searches and features from which a system's searches are generated.
@@ -25,9 +40,11 @@ pub struct Ingredients {
     /// The number of states that all generated searches may take, if the system sets it.
     pub(super) budget: Option<u64>,
     /// The bounds of all written searches, including those that run only on request.
-    proposed: Vec<Bounds>,
+    own_bounds: Vec<Bounds>,
     settings: &'static [Setting],
+    /// The values that real servers give to the settings, where the model's defaults differ.
     server_settings: &'static [(&'static str, u8)],
+    /// True if the bases are declared, and false if they are derived.
     is_declared: bool,
     /// True if a message may stay in flight forever.
     pub(super) may_keep_messages: bool,
@@ -37,15 +54,16 @@ pub struct Ingredients {
 #[derive(Clone, Debug)]
 pub(super) struct Base {
     pub(super) profile: Profile,
-    /// The base's relative share of the budget.
-    pub(super) parts: u64,
+    /// The base's relative share of the budget. It is less than `FULL_SHARE` only for derived bases
+    /// that try another size of cluster, or an optional property.
+    pub(super) weight: u64,
 }
 
 impl Ingredients {
     pub(crate) fn of(spec: &SystemSpec) -> Self {
         let declared = (spec.bases)().into_iter().map(|profile| Base {
             profile,
-            parts: FULL_SHARE,
+            weight: FULL_SHARE,
         });
         let mut bases: Vec<Base> = declared.collect();
         let is_declared = !bases.is_empty();
@@ -54,9 +72,9 @@ impl Ingredients {
         }
 
         let mut written = spec.profiles();
-        let proposed = written.iter().map(|profile| profile.bounds).collect();
+        let own_bounds = written.iter().map(|profile| profile.bounds).collect();
         written.retain(|profile| !profile.is_on_request);
-        // Give every search an explicit start, based on its own bounds.
+        // The usual prefix depends on the bounds. Fix it now, so that wider searches keep it.
         let base_profiles = bases.iter_mut().map(|base| &mut base.profile);
         for profile in base_profiles.chain(&mut written) {
             let usual = spec.usual_start(&profile.bounds).unwrap_or(START);
@@ -77,7 +95,7 @@ impl Ingredients {
             written,
             features,
             budget: spec.generated_states,
-            proposed,
+            own_bounds,
             settings,
             server_settings,
             is_declared,
@@ -85,42 +103,52 @@ impl Ingredients {
         }
     }
 
-    /// Keeps all searches within the user's own bounds. `fix` applies the user's bounds to the
-    /// bounds of a search. Features that `fix` would undo are left out.
-    pub fn fix_bounds(&mut self, fix: impl Fn(Bounds) -> Bounds) {
+    /// Keeps all searches within the user's own bounds, such as `--nodes 5 --crashes 0`.
+    /// `apply_user` overwrites the bounds of a search with those. Features that it would undo are
+    /// left out.
+    pub fn fix_bounds(&mut self, apply_user: impl Fn(Bounds) -> Bounds) {
+        self.restrict_bases(&apply_user);
+        self.restrict_features(&apply_user);
+    }
+
+    fn restrict_bases(&mut self, apply_user: &dyn Fn(Bounds) -> Bounds) {
         let mut bases: Vec<Base> = Vec::new();
         for mut base in std::mem::take(&mut self.bases) {
-            let proposed = base.profile.bounds;
-            base.profile.bounds = fix(proposed);
-            let is_new = bases.iter().all(|other| other.profile != base.profile);
-            // A base's limit on the messages in flight (its *room*) was chosen for its cluster
-            // size. So were most bases with a small share, which exist to try other sizes. If the
-            // user changes the size, drop a base with a small share, and recompute the room of the
-            // others.
-            let is_resized = base.profile.bounds.nodes != proposed.nodes;
-            if base.parts < FULL_SHARE && is_resized || !is_new {
+            let original = base.profile.bounds;
+            base.profile.bounds = apply_user(original);
+            let is_duplicate = bases.iter().any(|other| other.profile == base.profile);
+            let is_resized = base.profile.bounds.nodes != original.nodes;
+            // Most bases with a small share exist to try another size, which the user has ruled
+            // out.
+            let has_lost_purpose = base.weight < FULL_SHARE && is_resized;
+            if has_lost_purpose || is_duplicate {
                 continue;
             }
-            if is_resized && proposed.get(Limit::InFlight) > 0 {
-                // Leave room for one broadcast.
+
+            // A limit on the messages in flight was chosen for the old size. Leave room for one
+            // broadcast in the new one.
+            if is_resized && original.get(Limit::InFlight) > 0 {
                 let room = base.profile.bounds.nodes.saturating_sub(1);
-                base.profile.bounds = fix(proposed.with(Limit::InFlight, room));
+                base.profile.bounds = apply_user(original.with(Limit::InFlight, room));
             }
             bases.push(base);
         }
         self.bases = bases;
+    }
 
+    fn restrict_features(&mut self, apply_user: &dyn Fn(Bounds) -> Bounds) {
         // The user's bounds treat all bases alike, so test the features on the first.
         let base = self.bases[0].profile.bounds;
-        // Keep a feature if the user's bounds leave it intact. A setting must also differ from the
-        // base.
-        let is_free = |index: usize| {
+        let is_kept = |index: usize| {
             let wider = self.with_feature(base, base, index, 1);
+            let is_undone = apply_user(wider) != wider;
             let is_setting = self.features[index].event.is_none();
-            fix(wider) == wider && !(is_setting && wider == base)
+            // The user may have given the setting this very value.
+            let adds_nothing = is_setting && wider == base;
+            !is_undone && !adds_nothing
         };
-        let mut are_free = Vec::from_iter((0..self.features.len()).map(is_free)).into_iter();
-        self.features.retain(|_| are_free.next() == Some(true));
+        let mut are_kept = Vec::from_iter((0..self.features.len()).map(is_kept)).into_iter();
+        self.features.retain(|_| are_kept.next() == Some(true));
     }
 
     /// Returns whether the system has [`crate::ModelSystem::bases`] of its own.
@@ -133,8 +161,7 @@ impl Ingredients {
         with_settings(bounds, self.settings, self.server_settings)
     }
 
-    /// Returns the bounds of `base` with the features of a mix added. A *mix* is the recipe of a
-    /// generated search.
+    /// Returns the bounds of `base` with the features of a mix added.
     pub(super) fn combine(&self, base: Bounds, mix: &Mix) -> Bounds {
         let bounds = mix.counts().fold(base, |bounds, (index, count)| {
             self.with_feature(bounds, base, index, count)
@@ -144,7 +171,8 @@ impl Ingredients {
         bounds.with(Limit::Halts, halts)
     }
 
-    /// Adds a feature, with `count` more of its events than `base` has.
+    /// Adds a feature to `bounds`, with `count` more of its events than `base` has. Also raises the
+    /// limits that the feature `needs`, as a retry needs a write.
     fn with_feature(&self, bounds: Bounds, base: Bounds, index: usize, count: u8) -> Bounds {
         let feature = &self.features[index];
         let more = feature.event.map(|limit| {
@@ -160,18 +188,22 @@ impl Ingredients {
         bounds
     }
 
-    /// Returns the maximum number of halted nodes. A system need not survive more halts than its
-    /// written searches have. With derived bases, it is not known to tolerate those halts in a
-    /// smaller cluster either.
+    /// Returns the maximum number of *halts*, nodes that stop for good, in a cluster of this size.
+    ///
+    /// A system need not survive more halts than its written searches have. And surviving one halt
+    /// among three nodes says nothing about two nodes. So for a derived base, only written searches
+    /// of at most its size count. The size of a declared base is the system's own choice, so all
+    /// count.
     fn halts_max(&self, nodes: u8) -> u8 {
-        let proposed = self.proposed.iter();
-        let comparable = proposed.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
+        let own_bounds = self.own_bounds.iter();
+        let comparable = own_bounds.filter(|bounds| self.is_declared || bounds.nodes <= nodes);
         comparable
             .map(|bounds| bounds.get(Limit::Halts))
             .max()
             .unwrap_or(0)
     }
 
+    /// Returns whether widening a mix in this direction adds a crash.
     pub(super) fn is_crash(&self, direction: Direction) -> bool {
         let Direction::Feature(index) = direction else {
             return false;
@@ -187,14 +219,14 @@ impl Ingredients {
         })
     }
 
-    /// Returns the features whose occurrences a search within `bounds` should record, so that the
-    /// generator learns which pairs have met. The events of the base do not count, since they only
-    /// get the system going.
+    /// Returns the features that can occur in a search within `bounds`. The search records which of
+    /// them really occur on one path, so that the generator learns which pairs are covered. The
+    /// events of the base do not count, since they only get the system going.
     pub(super) fn watched(&self, base: &Bounds, bounds: &Bounds) -> Vec<WatchedFeature> {
         let mut watched = Vec::new();
         for (index, feature) in self.features.iter().enumerate() {
             let events = match feature.event {
-                // Room for messages is not an event.
+                // A higher limit on the messages in flight is no event that could occur.
                 Some(Limit::InFlight) => continue,
                 Some(limit) => vec![(limit, base.get(limit).saturating_add(1))],
                 // A setting can count as occurring once each event that it needs has happened at

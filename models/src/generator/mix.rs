@@ -1,30 +1,45 @@
-//! The recipes of generated searches, and the steps from one to a wider one. A recipe adds
-//! *features* to a starting search. A feature is a setting, or a kind of event, such as a crash,
-//! which can be added several times.
+//! A `Mix` is the recipe for one of the searches that `tribunal check` generates.
+//!
+//! Nobody knows which bounds a bug needs. So a check begins with small searches, and widens them
+//! one step at a time. A mix records the starting search, its *origin*, and the *features* that
+//! were added. A feature is either a setting, or a kind of event, such as a crash. Each time that a
+//! kind of event is added, the search allows more events of that kind.
+//!
+//! A mix holds only indices into the lists of `Ingredients`, which has a system's starting searches
+//! and features. If feature 0 is a write and feature 4 is a crash, this mix is the first minimal
+//! search with two more writes and one more crash:
+//!
+//! ```text
+//! Mix { origin: Base(0), is_atomic: true, features: [0, 0, 4] }
+//! ```
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use rand_chacha::ChaCha8Rng;
 
 use super::Ingredients;
+use super::directions::FAULTS_MAX;
 
-/// The search to which features are added, by its index.
+/// The search to which features are added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Origin {
-    /// A minimal search.
+    /// A minimal search, by its index in `Ingredients::bases`.
     Base(usize),
-    /// A search that the system has predefined.
+    /// A predefined search, which the system's author wrote, by its index in
+    /// `Ingredients::written`.
     Written(usize),
-    /// A written search with the settings of real servers.
+    /// The same predefined search, but with the settings that the system has when it runs as real
+    /// servers. These can differ from its defaults in model checking.
     WrittenAsInServers(usize),
 }
 
-/// A way in which a search can be wider than another.
+/// One step by which a search can be widened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Direction {
-    /// The feature with this index, or one more of its events.
+    /// Adds the feature with this index, perhaps not for the first time.
     Feature(usize),
-    /// Persists take a step of their own.
+    /// Turns `Mix::is_atomic` off, so that writes to disk are *staged*: a node requests a write in
+    /// one step, and the write completes in a later step.
     Staged,
 }
 
@@ -32,13 +47,16 @@ pub(super) enum Direction {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Mix {
     pub(super) origin: Origin,
-    /// True if persists complete at once, which takes about a tenth of the states.
+    /// True if a write to disk completes in the step that requests it. The search then has about a
+    /// tenth of the states that it has with staged writes.
     pub(super) is_atomic: bool,
-    /// The indices of the features, sorted. A feature appears once for each event that it adds.
+    /// Indices in `Ingredients::features`, each as often as the feature was added. They are sorted,
+    /// so mixes are equal even if they got their features in a different order.
     pub(super) features: Vec<usize>,
 }
 
 impl Mix {
+    /// Returns the mix that adds no features to `origin`.
     pub(super) fn plain(origin: Origin, is_atomic: bool) -> Self {
         Mix {
             origin,
@@ -47,10 +65,10 @@ impl Mix {
         }
     }
 
-    /// Returns each feature once, with the number of its events.
+    /// Returns each feature once, with the number of times that it was added.
     pub(super) fn counts(&self) -> impl Iterator<Item = (usize, u8)> {
-        let runs = self.features.chunk_by(|one, other| one == other);
-        runs.map(|run| (run[0], run.len() as u8))
+        let groups = self.features.chunk_by(|one, other| one == other);
+        groups.map(|copies| (copies[0], copies.len() as u8))
     }
 
     pub(super) fn count_of(&self, feature: usize) -> u8 {
@@ -83,25 +101,33 @@ impl Mix {
         Some(narrower)
     }
 
-    /// Chooses a random mix: three to five features on a base, or one or two on a written search,
-    /// which has some already.
-    pub(super) fn random(ingredients: &Ingredients, random: &mut ChaCha8Rng) -> Mix {
-        let written = random.random_range(0..ingredients.written.len().max(1));
-        let base = random.random_range(0..ingredients.bases.len());
-        // If there are written searches, half of the mixes start from one.
-        let (origin, counts) = match random.random_range(0..4) {
-            0 if !ingredients.written.is_empty() => (Origin::Written(written), 1..=2),
-            1 if !ingredients.written.is_empty() => (Origin::WrittenAsInServers(written), 1..=2),
+    /// Chooses a random mix. `check --for` adds such mixes after the usual searches.
+    ///
+    /// A minimal search gets three to five different features. A predefined search already allows
+    /// several kinds of events, so it gets only one or two.
+    pub(super) fn random(ingredients: &Ingredients, rng: &mut ChaCha8Rng) -> Mix {
+        // A system may have no predefined searches. `max(1)` then avoids an empty range, and the
+        // index goes unused.
+        let has_predefined = !ingredients.written.is_empty();
+        let predefined = rng.random_range(0..ingredients.written.len().max(1));
+        let base = rng.random_range(0..ingredients.bases.len());
+        // If there are predefined searches, half of the mixes start from one.
+        let (origin, feature_counts) = match rng.random_range(0..4) {
+            0 if has_predefined => (Origin::Written(predefined), 1..=2),
+            1 if has_predefined => (Origin::WrittenAsInServers(predefined), 1..=2),
             _ => (Origin::Base(base), 3..=5),
         };
 
-        let all = Vec::from_iter(0..ingredients.features.len());
-        let count = random.random_range(counts);
-        let chosen: Vec<usize> = all.sample(random, count).copied().collect();
-        let mut mix = Mix::plain(origin, random.random());
+        let all_features = Vec::from_iter(0..ingredients.features.len());
+        let feature_count = rng.random_range(feature_counts);
+        let chosen: Vec<usize> = all_features.sample(rng, feature_count).copied().collect();
+
+        let is_atomic: bool = rng.random();
+        let mut mix = Mix::plain(origin, is_atomic);
         for feature in chosen {
-            // Add each feature one or more times. Repeating a setting changes nothing.
-            for _ in 0..random.random_range(1..=super::directions::FAULTS_MAX) {
+            // The limit on faults of one kind serves as the limit for every feature here. Settings
+            // need no special case, because adding one twice is the same as adding it once.
+            for _ in 0..rng.random_range(1..=FAULTS_MAX) {
                 mix = mix.wider(Direction::Feature(feature));
             }
         }

@@ -1,53 +1,56 @@
-//! Generates ever wider searches, because nobody knows the bounds that an undiscovered bug needs.
+//! Generates the searches of a default check, ever wider, because nobody knows the bounds that an
+//! undiscovered bug needs.
 //!
-//! The first searches are *bases*, in which little or nothing happens. The next search is always
-//! the cheapest that has one more *feature* than the complete ones: a write, a read, a timeout, a
-//! fault, a setting, or staged persists. A *persist* is a write to disk. A *staged* one completes
-//! in a step of its own, and an *atomic* one at once.
-//!
-//! A search that grows too large is *cut*, which only rules out the searches that would contain it.
-//! *Written searches*, the profiles that a system defines, count as complete searches too.
-//!
-//! This goes on until a budget of states is spent. A system with bases of its own then gets further
-//! searches for the pairs of features that have not yet occurred together. [`Generator::go_on`]
-//! lifts the budget, and adds random *mixes*: combinations of a starting search with features.
+//! The caller asks `Generator::next_batch` for searches, runs them, and hands each outcome to
+//! `Generator::record`, until a batch is empty.
 //!
 //! # The rule
 //!
-//! - Each widening adds one feature. Searches begin with atomic persists, and staged ones count as
-//!   a further feature.
-//! - The price of a search is its expected number of states. Most published bugs need a few operations
-//!   and timeouts, and at most one fault. So a fault multiplies the price, and so does a third write
-//!   or a fourth timeout.
-//! - The price also grows with the kinds of steps that a search is expected to lack. More writes without
-//!   any election lead to many states, but to nothing new.
-//! - A written search gets one more election, timeout or crash, or the settings of real servers.
-//! - Each setting of a `Protocol` is tried at its least value, and at one above its default.
-//! - A search that was cut can find a violation, but counts for nothing else.
+//! The recipe of a search is a *mix*: a small search, called a *base*, plus *features*. A feature
+//! is a write, a read, a timeout, a fault or a setting. A mix is queued once all mixes with one
+//! feature less are complete, and the cheapest runs next. With invented sizes:
+//!
+//! ```text
+//! 1. base                          1 state    queues timeout, write, crash
+//! 2. base + timeout              200 states   queues 2 timeouts
+//! 3. base + write                  5 states   queues 2 writes, timeout + write
+//! 4. base + timeout + write    3,000 states   queues more once 2 timeouts or 2 writes are complete
+//! ```
+//!
+//! - The *price* of a mix is its expected number of states, times factors for features that bugs
+//!   rarely need (`directions.rs`).
+//! - Disk writes are *atomic* at first, and complete at once. *Staged* ones, which complete in a
+//!   step of their own, count as a further feature.
+//! - A search that grows too large is *cut*. It can find a violation, but counts for nothing else,
+//!   and the mixes that contain it are never queued.
+//! - The searches that a system predefines are called *written*. They count as complete, and are
+//!   widened too: by an election, a timeout or a crash, or by the settings of real servers.
+//! - Each setting of a user's protocol is tried at its least value, and at one above its default.
 //!
 //! # The budget
 //!
-//! The usual budget is 20 million states. Costly steps and large values count as several states. So
-//! do *recoveries*, the small searches by which a liveness property tests each state. Written
-//! searches use up to three quarters of the budget.
+//! The generator stops when its *budget* of states is spent. That is usually 20 million, of which
+//! written searches use up to three quarters. Slow steps and large values count as extra states,
+//! the *surcharge*. The states that liveness properties visit count too.
 //!
-//! Most of the budget goes to the usual size of the cluster. Half of that goes to searches with few
-//! messages in flight, which get several events further. Smaller shares go to the other sizes that
-//! simulations have.
+//! Each base has a *share* of the budget (`queue.rs`). Most of it goes to the usual size of
+//! cluster, and half of that to searches with few messages in flight, which get several events
+//! further. Smaller shares go to the other sizes that simulations have.
+//!
+//! [`Generator::go_on`] lifts the budget for `check --for`, and also adds random mixes. If a check
+//! is sharded, each base belongs to one shard, and each shard has its own random mixes.
 //!
 //! # Systems with bases of their own
 //!
-//! `raft`, `paxos`, `zab` and `two-phase` have their own budgets and bases, such as two nodes with one
-//! election and the settings of real servers. They have many features, so pairs come before triples.
-//! Pairs that have not met within the budget get half of it more. Any [`crate::ModelSystem`] can choose
-//! all this, with `bases`, `features`, `shows`, `server_settings` and `GENERATED_STATES`.
+//! `raft`, `paxos`, `zab` and `two-phase` declare their own budgets and bases, such as two nodes
+//! with one election and the settings of real servers. They have many features, so they aim at
+//! covering all pairs before any triple. Any [`crate::ModelSystem`] can choose all this, with
+//! `bases`, `features`, `shows`, `server_settings` and `GENERATED_STATES`.
 //!
-//! Two features *meet* if both have occurred on the path to one state of a complete generated search.
-//! A bound that allows a crash is not enough: the crash must happen. A pair that never met is
-//! reported, and does not change the verdict.
-//!
-//! A random mix has up to five features. If a check is sharded, its parts share the bases among them,
-//! and each part has its own mixes.
+//! Two features *meet* if both have occurred on one path of a complete generated search. A bound
+//! that allows a crash is not enough: the crash must happen. If some pairs have not met when the
+//! budget is spent, it is extended by half, only for them. A pair that never met is reported, and
+//! does not change the verdict.
 //!
 //! # Files
 //!
@@ -95,15 +98,16 @@ use crate::definition::bounds::{Bounds, Limit, Profile};
 /// fewer, cores would often wait for the last search.
 const BATCH_MAX: usize = 32;
 
-/// Beyond its first few searches, a batch may reserve only the states spent so far divided by this.
-/// Its results may lead to cheaper searches than those still waiting.
+/// A batch is full once its searches are expected to take a quarter of the states spent so far.
+/// Their results may lead to cheaper searches than those still waiting.
 const BATCH_DIVISOR: u64 = 4;
+/// The number of searches that a batch may have, however large they are.
 const BATCH_MIN: usize = 4;
 
 /// The budget of a whole check, in states. That takes most of a minute on two cores.
 const USUAL_BUDGET: u64 = 20_000_000;
 
-/// Written searches count towards the budget, but leave at least the budget divided by this.
+/// Written searches count towards the budget, but leave at least a quarter of it.
 const BUDGET_LEFT_DIVISOR: u64 = 4;
 
 /// The cost of starting and ending a search, in states.
@@ -117,22 +121,23 @@ const STATES_ALLOWED_MIN: u64 = 20_000;
 /// The highest limit on the states of a search: about a gigabyte, and half a minute.
 const STATES_ALLOWED_MAX: u64 = 3_000_000;
 
-/// No search gets more than the budget divided by this.
+/// No search gets more than a sixteenth of the budget.
 const LARGEST_DIVISOR: u64 = 16;
 
-/// Atomic persists are expected to divide the states of a written search by this.
+/// With atomic disk writes, a written search is expected to have a quarter of its states.
 const ATOMIC_DIVISOR: u64 = 4;
 
 /// The settings of real servers are expected to multiply the states of a written search by this.
 const SERVER_GROWTH: u64 = 8;
 
-/// A random mix gets all states so far divided by this, so mixes get deeper as time goes by.
+/// A random mix gets a thousandth of the states spent so far, so such mixes get deeper as time goes
+/// by.
 const RANDOM_DIVISOR: u64 = 1_000;
 
-/// The divisor for the surcharge (the extra states that costly steps count as) in predictions,
-/// unless a system has bases of its own. It lies between two values that fail. With 1, searches
-/// look too costly, and a quorum register never gets two writes and two reads. With 4, too many
-/// searches are begun and cut, and Fast Paxos gets no timeout on four nodes.
+/// Half of a search's surcharge counts when the sizes of wider searches are predicted. In a system
+/// with bases of its own, all of it counts. This divisor lies between two values that fail. With 1,
+/// searches look too costly, and a quorum register never gets two writes and two reads. With 4, too
+/// many searches are begun and cut, and Fast Paxos gets no timeout on four nodes.
 const SURCHARGE_DIVISOR: u64 = 2;
 
 /// The percentage of its share of the budget that one shard of a check gets. In a whole check, a
@@ -146,11 +151,13 @@ pub struct GeneratedSearch {
     pub profile: Profile,
     /// The search's limit on states, and the features to look for.
     pub extras: SearchExtras,
-    /// True if persists must complete at once, whatever the options of the check say.
+    /// True if disk writes must complete at once, whatever the options of the check say.
     pub is_atomic: bool,
     mix: Mix,
     /// The states that the search has reserved from the budget.
     reserved: u64,
+    /// Set if the search tries any number of duplicates or crashes, in place of the number in its
+    /// mix.
     trial: Option<Trial>,
 }
 
@@ -187,38 +194,39 @@ enum Size {
     Impossible,
 }
 
-/// The kinds of searches that may exceed the budget. Each kind waits until no search of an earlier
-/// kind is ready.
+/// The passes by which a batch is filled. A later pass runs only if the earlier ones found nothing.
+///
+/// They differ in which searches may exceed the budget, for the sake of a pair that has not met.
+/// The search for a pair is only queued once each of its features is complete alone, so those
+/// searches may have to exceed the budget too.
 #[derive(Clone, Copy)]
-enum Extension {
-    /// Searches with two features that have not met.
-    MissingPairs,
-    /// Searches with just one such feature, which its pairs wait for.
-    TheirFeatures,
-    /// Searches with several events of one such feature.
-    TheirRepetitions,
+enum Pass {
+    /// All searches within the budget. Beyond it, the searches with two features that have not met,
+    /// or with one that has never occurred.
+    Usual,
+    /// Also a single event of a feature that has yet to meet another.
+    SingleFeatures,
+    /// Also several events of such a feature.
+    RepeatedFeatures,
 }
 
-impl Extension {
-    const IN_ORDER: [Self; 3] = [
-        Self::MissingPairs,
-        Self::TheirFeatures,
-        Self::TheirRepetitions,
-    ];
+impl Pass {
+    const IN_ORDER: [Self; 3] = [Self::Usual, Self::SingleFeatures, Self::RepeatedFeatures];
 }
 
 /// Chooses searches by the results of earlier ones.
 pub struct Generator {
+    /// The system's bases, written searches and features.
     ingredients: Ingredients,
     queue: MixQueue,
     sizes: Sizes,
     searched: FxHashMap<SearchKey, Size>,
     /// The mixes that were cut at the largest size, with that size.
-    closed: Vec<(u64, Mix)>,
+    too_large: Vec<(u64, Mix)>,
     met: MetPairs,
     failed_trials: FailedTrials,
     budget: u64,
-    /// The budget of all parts of the check together.
+    /// The budget of all shards of the check together.
     whole_budget: u64,
     are_all_atomic: bool,
     /// The states that were spent when the budget ran out. The last batch can exceed the budget by
@@ -245,7 +253,7 @@ impl Generator {
             queue: MixQueue::default(),
             sizes: Sizes::default(),
             searched: FxHashMap::default(),
-            closed: Vec::new(),
+            too_large: Vec::new(),
             failed_trials: FailedTrials::default(),
             are_all_atomic: false,
             exhausted_at: None,
@@ -293,7 +301,8 @@ impl Generator {
         self.queue.spent()
     }
 
-    /// Gives every search atomic persists, so that none runs twice in a check that has only those.
+    /// Gives every search atomic disk writes, so that none runs twice in a check that has only
+    /// those.
     pub fn make_all_atomic(&mut self) {
         self.are_all_atomic = true;
     }
@@ -307,11 +316,10 @@ impl Generator {
         let mut owners = vec![0; bases.len()];
         // Give each base, largest first, to the shard with the least load.
         let mut largest_first = Vec::from_iter(0..bases.len());
-        // `parts` is a base's relative share of the budget.
-        largest_first.sort_by_key(|index| Reverse(bases[*index].parts));
+        largest_first.sort_by_key(|index| Reverse(bases[*index].weight));
         for index in largest_first {
             let least = (0..count).min_by_key(|part| loads[*part]).unwrap_or(0);
-            loads[least] += bases[index].parts;
+            loads[least] += bases[index].weight;
             owners[index] = least + 1;
         }
 
@@ -322,7 +330,7 @@ impl Generator {
             }
         });
 
-        // The written searches have two full shares: with atomic persists, and with staged ones.
+        // The written searches have two full shares: with atomic disk writes, and with staged ones.
         let of_written = if written.is_empty() {
             0
         } else {
@@ -346,7 +354,7 @@ impl Generator {
         self.set_budget(u64::MAX);
         self.random = Some(ChaCha8Rng::seed_from_u64(seed));
         // The searches that were cut may fit without the budget.
-        for (states, mix) in std::mem::take(&mut self.closed) {
+        for (states, mix) in std::mem::take(&mut self.too_large) {
             self.enqueue(Prediction::of_size(2 * states), mix);
         }
     }
@@ -364,8 +372,8 @@ impl Generator {
         }
 
         let mut batch = self.random_searches();
-        for extension in Extension::IN_ORDER {
-            self.fill(&mut batch, extension);
+        for pass in Pass::IN_ORDER {
+            self.fill(&mut batch, pass);
             if !batch.is_empty() {
                 break;
             }
@@ -374,15 +382,15 @@ impl Generator {
         batch
     }
 
-    /// Adds the cheapest searches that the budget or its extension allows.
-    fn fill(&mut self, batch: &mut Vec<GeneratedSearch>, extension: Extension) {
+    /// Adds the cheapest searches that this pass allows, until the batch is full.
+    fn fill(&mut self, batch: &mut Vec<GeneratedSearch>, pass: Pass) {
         let mut postponed = Vec::new();
         let spent_before = self.queue.spent();
         let room = STATES_ALLOWED_MIN.max(spent_before / BATCH_DIVISOR);
 
         while batch.len() < BATCH_MAX
             && (batch.len() < BATCH_MIN || self.queue.spent() - spent_before < room)
-            && let Some(waiting) = self.next_waiting(batch, extension)
+            && let Some(waiting) = self.next_waiting(batch, pass)
         {
             let (expected, mix) = (waiting.expected, &waiting.mix);
             let allowed = expected
@@ -405,9 +413,9 @@ impl Generator {
             search.reserved = expected.min(allowed);
             // Put off a search that is already in the batch, must wait for the bases, or exceeds
             // the budget.
-            let is_twin = batch.iter().any(|other| other.key() == search.key());
-            let is_affordable = self.is_affordable(&search, batch, extension);
-            if is_twin || is_premature(mix, batch) || !is_affordable {
+            let is_in_batch = batch.iter().any(|other| other.key() == search.key());
+            let is_affordable = self.is_affordable(&search, batch, pass);
+            if is_in_batch || is_premature(mix, batch) || !is_affordable {
                 postponed.push(waiting);
                 continue;
             }
@@ -420,14 +428,15 @@ impl Generator {
         }
     }
 
-    fn next_waiting(&mut self, batch: &[GeneratedSearch], extension: Extension) -> Option<Waiting> {
-        match extension {
-            // Early on, bases with a small share get a turn only if the batch would otherwise be
-            // empty.
-            Extension::MissingPairs => self.queue.pop(&self.ingredients, !batch.is_empty()),
-            // The base on which a pair meets has mostly spent its share on that pair's features, so
-            // ignore the shares.
-            Extension::TheirFeatures | Extension::TheirRepetitions => self.queue.pop_cheapest(),
+    fn next_waiting(&mut self, batch: &[GeneratedSearch], pass: Pass) -> Option<Waiting> {
+        match pass {
+            Pass::Usual => {
+                let has_other_work = !batch.is_empty();
+                self.queue.pop(&self.ingredients, has_other_work)
+            }
+            // The base that suits a pair has usually spent its share on that pair's features
+            // already. Other bases would come first, so ignore the shares.
+            Pass::SingleFeatures | Pass::RepeatedFeatures => self.queue.pop_cheapest(),
         }
     }
 
@@ -440,8 +449,8 @@ impl Generator {
 
         // A search without a limit on the messages in flight contains every search with such a
         // limit.
-        let mut unlimited = search.key();
-        unlimited.0 = unlimited.0.with(Limit::InFlight, 0);
+        let (bounds, from, property, is_atomic) = search.key();
+        let unlimited = (bounds.with(Limit::InFlight, 0), from, property, is_atomic);
         if let Some(size @ Size::Complete(_)) = self.searched.get(&unlimited) {
             return Some(size.clone());
         }
@@ -459,7 +468,7 @@ impl Generator {
         let allowed = search.extras.states_max.unwrap_or(STATES_ALLOWED_MAX);
         let (size, mut spent) = match outcome {
             None => (Size::Impossible, 0),
-            // Costly recoveries may have used more than the states show.
+            // A search that was cut has used up its limit, even if it reports fewer states.
             Some(outcome) if outcome.report.is_cut_short => (Size::CutAt(allowed), allowed),
             Some(outcome) => {
                 for meeting in &outcome.meetings {
@@ -478,7 +487,7 @@ impl Generator {
             report, surcharge, ..
         }) = outcome
         {
-            // `states_on_ways` are the states that the recoveries have visited.
+            // `states_on_ways` are the states that liveness properties have visited.
             spent = spent.max(report.states_unique + report.states_on_ways + surcharge);
         }
         // Replace the reservation with the real cost.
@@ -498,8 +507,8 @@ impl Generator {
 
     /// The size of a complete search, from which the sizes of wider searches are predicted.
     fn size_of(&self, outcome: &SearchOutcome) -> u64 {
-        // A system is *declared* if it has bases of its own.
-        let divisor = match self.ingredients.is_declared() {
+        let has_own_bases = self.ingredients.is_declared();
+        let divisor = match has_own_bases {
             true => 1,
             false => SURCHARGE_DIVISOR,
         };
@@ -511,27 +520,30 @@ impl Generator {
         (self.whole_budget / LARGEST_DIVISOR).clamp(STATES_ALLOWED_MIN, STATES_ALLOWED_MAX)
     }
 
-    /// Returns whether the search fits the budget. If a system has its own bases, pairs that have
-    /// not met get half a budget more, for one search of each pair at a time.
+    /// Returns whether the search fits the budget, or may exceed it for a pair that has not met.
     fn is_affordable(
         &self,
         search: &GeneratedSearch,
         batch: &[GeneratedSearch],
-        extension: Extension,
+        pass: Pass,
     ) -> bool {
         let (mix, total) = (&search.mix, self.queue.spent() + search.reserved);
-        if total <= self.budget || !self.ingredients.is_declared() {
-            return total <= self.budget;
+        if total <= self.budget {
+            return true;
+        }
+        let has_own_bases = self.ingredients.is_declared();
+        if !has_own_bases {
+            return false;
         }
 
         let distinct = |mix: &Mix| Vec::from_iter(mix.counts().map(|(feature, _)| feature));
-        let is_needed_alone = match extension {
-            Extension::MissingPairs => false,
-            Extension::TheirFeatures => mix.features.len() == 1,
-            Extension::TheirRepetitions => true,
+        let admits_one_feature = match pass {
+            Pass::Usual => false,
+            Pass::SingleFeatures => mix.features.len() == 1,
+            Pass::RepeatedFeatures => true,
         };
-        let is_missing = match (mix.origin, &distinct(mix)[..]) {
-            (Origin::Base(_), [one]) if is_needed_alone => {
+        let serves_missing_pair = match (mix.origin, &distinct(mix)[..]) {
+            (Origin::Base(_), [one]) if admits_one_feature => {
                 self.met.lacks_partner(&self.ingredients, *one)
             }
             // A feature has met itself once it has occurred.
@@ -539,11 +551,12 @@ impl Generator {
             (Origin::Base(_), [one, other]) => !self.met.have_met(*one, *other),
             _ => false,
         };
-        let is_tried = batch
+        // One search of a pair at a time is enough, since the pair may meet in it.
+        let is_pair_in_batch = batch
             .iter()
             .any(|other| distinct(&other.mix) == distinct(mix));
-        let extra = total - self.exhausted_at.unwrap_or(self.budget);
-        is_missing && !is_tried && extra <= self.budget / 2
+        let beyond_budget = total - self.exhausted_at.unwrap_or(self.budget);
+        serves_missing_pair && !is_pair_in_batch && beyond_budget <= self.budget / 2
     }
 
     /// Turns a mix into a search with a limit on states.
@@ -591,7 +604,7 @@ impl Generator {
             Size::CutAt(allowed) if allowed < self.largest() => {
                 self.enqueue(Prediction::of_size(2 * allowed), mix.clone())
             }
-            Size::CutAt(allowed) => self.closed.push((allowed, mix.clone())),
+            Size::CutAt(allowed) => self.too_large.push((allowed, mix.clone())),
             Size::Impossible => {}
         }
     }

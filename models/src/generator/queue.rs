@@ -1,16 +1,20 @@
-//! The queue of mixes (recipes of generated searches) that wait for their turn.
+//! Decides which of the searches that a default check has generated runs next.
 //!
-//! The *budget* is the number of states that all generated searches may take. Each *base*, a
-//! minimal search from which mixes widen, has a share of it. So have the *written searches*, which
-//! the system predefines, together. So a tiny base gets deep, but does not starve a larger cluster.
-//! Within a share, cheap searches come first.
+//! A queued search is a *mix*: a starting search with added events or settings, such as "3 nodes,
+//! plus a write and a crash". It starts from a minimal search (a *base*), or from one that the
+//! system predefines (a *written search*).
+//!
+//! All searches together have a *budget* of states. If the cheapest always came first, the many
+//! tiny searches of a single node would use it up before five nodes got a turn. So each base has a
+//! *share* of the budget, and the written searches have shares too. The share that has spent least
+//! for its weight comes next, and runs its cheapest mix.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Ingredients;
 use super::mix::{Mix, Origin};
 
-/// The relative share of the budget for a base of normal importance.
+/// The weight of the share of a base of normal importance.
 pub(super) const FULL_SHARE: u64 = 8;
 
 /// The number of states that must be spent before smaller shares get a turn. A shallow bug is thus
@@ -21,8 +25,8 @@ const SMALL_SHARE_DELAY: u64 = 50_000;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Owner {
     Base(usize),
-    /// The mixes that widen written searches. Those with atomic disk writes are much smaller, so
-    /// they have a separate share from those with staged writes.
+    /// All mixes that start from written searches. They have far fewer states if disk writes are
+    /// *atomic*, and take no step of their own. So those mixes have a separate share.
     Written {
         are_atomic: bool,
     },
@@ -59,23 +63,34 @@ impl MixQueue {
         self.share_of(&waiting.mix).waiting.insert(waiting);
     }
 
-    /// Removes the cheapest mix of the share that, with this mix, will have spent least relative to
-    /// its size.
+    /// Removes the cheapest mix of the share that, with this mix, will have spent least for its
+    /// weight.
     ///
-    /// `is_busy` is true if other searches are chosen already, whose results will bring more mixes.
-    pub(super) fn pop(&mut self, ingredients: &Ingredients, is_busy: bool) -> Option<Waiting> {
+    /// Early in a check, small shares are delayed: they come last. With `has_other_work`, they are
+    /// skipped altogether. Other searches are then chosen already, whose results will bring more
+    /// mixes.
+    pub(super) fn pop(
+        &mut self,
+        ingredients: &Ingredients,
+        has_other_work: bool,
+    ) -> Option<Waiting> {
         let is_early = self.spent() < SMALL_SHARE_DELAY;
         let turns = self.0.iter_mut().filter_map(|(owner, share)| {
-            let parts = match owner {
-                Owner::Base(index) => ingredients.bases[*index].parts,
+            let weight = match owner {
+                Owner::Base(index) => ingredients.bases[*index].weight,
                 Owner::Written { .. } => FULL_SHARE,
             };
-            let total = share.spent.saturating_add(share.waiting.first()?.price);
-            let is_delayed = is_early && parts < FULL_SHARE;
-            // A delayed share comes last, and is skipped if there is other work.
-            (!(is_delayed && is_busy)).then_some(((is_delayed, total / parts), share))
+            let spent_afterwards = share.spent.saturating_add(share.waiting.first()?.price);
+            let is_delayed = is_early && weight < FULL_SHARE;
+            if is_delayed && has_other_work {
+                return None;
+            }
+
+            // The lowest rank wins, and `false` sorts before `true`.
+            let rank = (is_delayed, spent_afterwards / weight);
+            Some((rank, share))
         });
-        let (_, share) = turns.min_by_key(|(used, _)| *used)?;
+        let (_, share) = turns.min_by_key(|(rank, _)| *rank)?;
         share.waiting.pop_first()
     }
 
@@ -109,6 +124,7 @@ impl MixQueue {
     fn share_of(&mut self, mix: &Mix) -> &mut Share {
         let owner = match mix.origin {
             Origin::Base(index) => Owner::Base(index),
+            // The second is a written search with the settings of real servers.
             Origin::Written(_) | Origin::WrittenAsInServers(_) => Owner::Written {
                 are_atomic: mix.is_atomic,
             },

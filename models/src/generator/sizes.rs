@@ -1,9 +1,21 @@
-//! Records the sizes of complete searches, and predicts the sizes of wider searches from them.
+//! Predicts the size of a search that a default check has generated, so that the cheapest can run
+//! first.
 //!
-//! A `Mix` is the recipe of a search: an *origin*, and the features added to it. The origin is a
-//! minimal search (a *base*), or a search that the system predefines (a *written search*). A
-//! *direction* is a way to widen a mix, such as one more crash. `Ingredients` lists a system's
-//! origins and features. A search is *cut* if it reaches its limit on states.
+//! A `Mix` is the recipe of a search: an *origin* to start from, and the *features* added to it,
+//! such as a write and a crash. The origin is a minimal search, or one that the system predefines
+//! (a *written search*). A *direction* is a way to widen a mix by one step, such as one more crash.
+//!
+//! A direction is expected to multiply the states as it has done in narrower searches:
+//!
+//! ```text
+//!             no crash   1 crash   2 crashes
+//! no write        10        40       160 / 3 (a)
+//! 1 write        100       400 (b)
+//! ```
+//!
+//! The first crash took 10 states to 40, so it is expected to take the 100 states with a write to
+//! 400 (b). A second crash is expected to multiply by 4 again, less a discount for crashes (a). If
+//! the directions of a mix give different predictions, the highest counts.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +31,12 @@ const NEIGHBOUR_GROWTH: u64 = 8;
 /// third.
 const CRASH_DISCOUNT: u64 = 3;
 
-/// A direction has had no effect if it changed the number of states by less than that number
-/// divided by this.
+/// A direction has had no effect if it changed the number of states by at most a twentieth.
 const EFFECT_DIVISOR: u64 = 20;
 
-/// The limits that a search reports as hit whenever one more event would have an effect.
+/// The limits that a search reports as *hit* whenever one more event would have an effect. If such
+/// a limit was not hit, raising it adds no state. The others give no such guarantee. For example, a
+/// search does not even try a compaction if its limit is 0.
 const EXACT_LIMITS: [Limit; 7] = [
     Limit::Elections,
     Limit::Timers,
@@ -40,12 +53,14 @@ pub(super) struct Complete {
     pub(super) states: u64,
     /// The limits that kept the search from further states.
     pub(super) limits_hit: Vec<Limit>,
-    /// The number of different kinds of steps that the search took, if that is known.
+    /// The number of different kinds of steps that the search took, such as a vote or a stepping
+    /// down, if that is known.
     pub(super) step_kinds: Option<u32>,
 }
 
 impl Complete {
-    /// A search of which only the size is known.
+    /// A search of which only the size is known. Any limit may have been hit, so all count as hit,
+    /// and no wider search is skipped.
     pub(super) fn with_size(states: u64) -> Self {
         let limits_hit = Limit::ALL.to_vec();
         Complete {
@@ -63,9 +78,9 @@ pub(super) struct Prediction {
     /// True if one of the search's directions has had no effect in any search that is one step
     /// narrower.
     pub(super) seems_idle: bool,
-    /// The percentage of the kinds of steps that the search is expected to lack, which raises its
-    /// price. For example, it is 20 if some search of the same origin took 50 kinds, but the best
-    /// of the narrower searches only 40.
+    /// The percentage of the kinds of steps that the search is expected to lack. Such a search
+    /// exercises less of the protocol, so it has to wait longer. For example, it is 20 if some
+    /// search of the same origin took 50 kinds, but the best of the narrower searches only 40.
     pub(super) missing_kinds: u32,
 }
 
@@ -103,7 +118,8 @@ impl Sizes {
     }
 
     /// Predicts the size of a search. Returns `None` until all searches that are one step narrower
-    /// are complete. So a search that was cut blocks the searches that contain it, and no others.
+    /// are complete. So a search that was too large to finish blocks the searches that contain it,
+    /// and no others.
     pub(super) fn predict(&self, ingredients: &Ingredients, mix: &Mix) -> Option<Prediction> {
         let directions = ingredients.directions_to(mix);
         let mut prediction = Prediction::of_size(0);
@@ -111,8 +127,9 @@ impl Sizes {
             let narrower = self.states(&mix.narrower(direction)?)?;
             prediction.states = prediction.states.max(narrower);
 
-            // A direction is expected to multiply the states as it has done in the narrower searches.
-            let mut effects = Vec::new();
+            // Take the growth from each search that is one step narrower. In the header's example
+            // (b), `direction` is the crash and `other` is the write. In (a), both are the crash.
+            let mut had_effect = Vec::new();
             for &other in &directions {
                 let Some((before, after)) = self.growth(mix, other, direction) else {
                     continue;
@@ -122,9 +139,10 @@ impl Sizes {
                     expected /= CRASH_DISCOUNT;
                 }
                 prediction.states = prediction.states.max(expected);
-                effects.push(after.abs_diff(before) > before / EFFECT_DIVISOR);
+                had_effect.push(after.abs_diff(before) > before / EFFECT_DIVISOR);
             }
-            prediction.seems_idle |= !effects.is_empty() && !effects.contains(&true);
+            let is_measured = !had_effect.is_empty();
+            prediction.seems_idle |= is_measured && !had_effect.contains(&true);
         }
 
         if matches!(mix.origin, Origin::Written(_)) && mix.features.len() == 1 {
@@ -145,9 +163,10 @@ impl Sizes {
     /// Returns the numbers of states before and after a step in `direction`, in the search that is
     /// one step narrower in `other`.
     fn growth(&self, mix: &Mix, other: Direction, direction: Direction) -> Option<(u64, u64)> {
-        let after = mix.narrower(other)?;
-        let before = self.states(&after.narrower(direction)?)?;
-        Some((before.max(1), self.states(&after)?))
+        let with_step = mix.narrower(other)?;
+        let before = self.states(&with_step.narrower(direction)?)?;
+        // The caller divides by the first number.
+        Some((before.max(1), self.states(&with_step)?))
     }
 
     /// Finds a complete search with the same states: it allows one event less, and never hit that

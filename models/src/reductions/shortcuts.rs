@@ -1,15 +1,18 @@
 //! Shortcuts: steps that a search skips as long as no *judgement* could notice. A judgement is a
-//! property, a goal, or a *hook*: another method of the system that reads a state, such as
-//! `may_end`.
+//! property, a goal, or another method of the system that reads a state, such as `may_end`.
 //!
-//! Each shortcut leaves out states that differ from a visited state in only a few parts. That is
-//! sound if no property, goal or hook reads those parts. Systems do not declare what they read, so
-//! a search records it ([`crate::state::read_tracking`]). At the first read that could reveal a
-//! shortcut, the search restarts without that shortcut.
+//! For example, a search need not lose a message, because it can just never deliver it. The skipped
+//! state differs from a visited one only in the messages in flight. So the shortcut is sound unless
+//! a judgement reads the messages.
 //!
-//! The reads of the visited states are enough, because a judgement is a pure function. If it has
-//! read none of those parts in a visited state, it takes the same course in every skipped state
-//! that the visited state represents.
+//! Systems do not declare what they read, so a search records it as a set of `Parts`
+//! ([`crate::state::read_tracking`]). At the first read that could reveal a shortcut, the search
+//! restarts without that shortcut. The reads of the visited states are enough, because a judgement
+//! is a pure function. If it has read none of those parts in a visited state, it takes the same
+//! course in every skipped state that the visited state represents.
+//!
+//! The parts include the `GHOST`, which is the system's own record of past events, and the
+//! `BUDGETS`, which count down the events that the bounds still allow.
 //!
 //! A system that [vouches for its judgements](crate::ModelSystem::VOUCHES_FOR_REDUCTIONS) keeps all
 //! shortcuts, whatever it reads.
@@ -36,7 +39,8 @@ pub(crate) enum Shortcut {
     IdleCrashes,
     /// A timeout that changes nothing is left out.
     IdleTimeouts,
-    /// A persist completes in the step that requested it ([`crate::node`]).
+    /// A *persist*, a node's write to its disk, completes in the step that requested it, if nothing
+    /// could leave the node in between ([`crate::node`]).
     HarmlessPersists,
 }
 
@@ -57,20 +61,26 @@ impl Shortcut {
             Shortcut::Losses => Parts::MESSAGES,
             // Duplicating such a message spends a budget.
             Shortcut::IgnoredMessages => Parts::MESSAGES | Parts::BUDGETS,
+            // The operation would have failed, and the ghost would have seen the response.
             Shortcut::Refusals => Parts::CLIENTS | Parts::GHOST,
             // A node that crashes no longer owes its responses.
             Shortcut::IdleCrashes => Parts::HAD_FAULTS | Parts::BUDGETS | Parts::CLIENTS,
             Shortcut::IdleTimeouts => Parts::BUDGETS,
-            // Properties cannot see the state machine of a node that waits for its disk. Such a
-            // node has also used up messages, timeouts and requests that a crash can leave without
-            // any effect. `BEYOND_CORE` stands for the messages and the budgets.
             Shortcut::HarmlessPersists => {
-                let of_crashes = Parts::BEYOND_CORE | Parts::CLIENTS | Parts::HAD_FAULTS;
-                Parts::MACHINES | Parts::GHOST | of_crashes
+                // While a node waits for its disk, its state machine is hidden from properties, and
+                // the ghost has not seen the step yet.
+                let while_waiting = Parts::MACHINES | Parts::GHOST;
+                // A crash during the wait gives the same node as a crash before the step. But the
+                // step has used up a message, a timeout or a request, which an earlier crash has
+                // not.
+                let messages_and_budgets = Parts::BEYOND_CORE;
+                let after_crash = messages_and_budgets | Parts::CLIENTS | Parts::HAD_FAULTS;
+                while_waiting | after_crash
             }
         }
     }
 
+    /// Returns whether the options of the search enable this shortcut.
     #[inline]
     fn is_among(self, reductions: Reductions) -> bool {
         match self {
@@ -97,7 +107,7 @@ impl AnyModel {
             return;
         }
         let is_revealed = |shortcut: &Shortcut| {
-            // Only staged persists take a step of their own. With atomic ones, that shortcut skips
+            // With `--host atomic`, all persists complete at once anyway, so that shortcut skips
             // nothing.
             let has_effect = *shortcut != Shortcut::HarmlessPersists
                 || self.settings.granularity == Granularity::Staged;
@@ -116,21 +126,26 @@ impl AnyModel {
         }
 
         let read = read | self.read | self.read_at_start();
+
+        // For most shortcuts, storing `read` in the model is enough, because `uses` tests it. Two
+        // reductions are applied by code that sees only the settings, so turn them off there.
         let mut settings = self.settings;
         let reductions = &mut settings.reductions;
         // The reduction `dead` drops messages that the system declares harmless. A reader of the
         // messages would miss them.
         reductions.dead &= !read.overlaps(Parts::MESSAGES);
+        // `at_once` is the option for `HarmlessPersists`.
         reductions.at_once &= !read.overlaps(Shortcut::HarmlessPersists.revealed_by())
             && self.has_harmless_persists();
 
-        // Dead messages are missing from the first state too, so the nodes start again.
+        // These reductions have shaped the first state too, so build the model again.
         let mut model = AnyModel::new(Arc::clone(&self.system), spec, settings, self.start.salt);
         // Without that reduction, a search checks that dead messages have no effect. Skip this
         // check if the reduction was only dropped here, and not by the user.
-        model.judges_dead =
-            self.judges_dead && settings.reductions.dead == self.settings.reductions.dead;
+        model.checks_dead_messages =
+            self.checks_dead_messages && settings.reductions.dead == self.settings.reductions.dead;
         model.read = read;
+        // Keep the user's choice of a single property.
         model.judging_only(self.only)
     }
 
@@ -148,27 +163,33 @@ impl AnyModel {
         };
         let (_, read) = track_reads(judge);
 
-        // A refusal lets a client go on with its next operation.
+        // In two cases a refusal matters even if no judgement reads it. Counting `CLIENTS` as read
+        // then turns off `Refusals`, and the other shortcuts that affect clients.
+        //
+        // 1. A client with several operations goes on to the next only after a response.
         let has_sequences = self.plan.iter().any(|it| !it.is_first_of_client);
-        // A liveness property looks for a path to a good state. That path may need a request that
-        // another path has used up.
+        // 2. A liveness property looks for a path to a good state, and that path may need a
+        //    request. A request that counts as not sent is still available, but a refused one is
+        //    used up.
         let has_recoveries = self.properties.iter().any(|property| {
-            matches!(property.check, CheckKind::Recoverable(_)) && self.may_break(property.name)
+            matches!(property.check, CheckKind::Recoverable(_))
+                && self.checks_property(property.name)
         });
         read | Parts::CLIENTS.only_if(has_sequences || has_recoveries)
     }
 
     /// Returns whether no node can tell a persist that completes at once from one that takes time.
     fn has_harmless_persists(&self) -> bool {
-        // A broken session takes the messages that wait for the disk with it, so that later ones
-        // can leave before the persist completes.
+        // If a connection breaks, a node drops the messages for it that wait for the disk. Later
+        // ones can then leave before the persist completes. So the network must be a *bag* of
+        // unordered messages, which has no connections.
         let is_bag = self.start.network.is_bag();
-        // A limit on the messages in flight (0 is none) makes a difference: a full network blocks a
-        // step whose messages leave at once, but not one whose messages wait for the disk.
-        let has_room = self.settings.bounds.get(Limit::InFlight) == 0;
+        // A full network blocks a step whose messages leave at once, but not one whose messages
+        // wait for the disk. So the messages in flight must have no limit, which is written as 0.
+        let is_unlimited = self.settings.bounds.get(Limit::InFlight) == 0;
 
         // The system's answer holds for every state, so one node is enough.
         let first = (NodeId(1), &**self.start.node(NodeId(1)));
-        is_bag && has_room && self.system.ignores_persists(first)
+        is_bag && is_unlimited && self.system.ignores_persists(first)
     }
 }

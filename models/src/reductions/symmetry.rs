@@ -2,17 +2,28 @@
 //!
 //! # The argument
 //!
-//! Nothing here can rename a value of the protocol. Instead, the search moves several clusters in step. For
-//! each renaming of the nodes, a state has a *twin*. The twin of the start is the start, and where a state
-//! takes a step, its twin takes the renamed step. So every twin is a state that the cluster can reach.
+//! "n1 leads and n2 follows" behaves like "n2 leads and n1 follows", so a search needs only one of
+//! the two. But states and messages are opaque values of the protocol, so nothing here can find the
+//! names in them and swap them.
 //!
-//! The search visits only one of the states that have the same set of twins. That loses nothing, if:
+//! Instead, the search moves several clusters in step. For each renaming of the nodes, a state has
+//! a *twin*. The twin of the start is the start, and where a state takes a step, its twin takes the
+//! renamed step:
+//!
+//! ```text
+//! state   start --n1 times out--> n1 is a candidate --n2 gets its request--> n2 has voted for n1
+//! twin    start --n2 times out--> n2 is a candidate --n1 gets its request--> n1 has voted for n2
+//! ```
+//!
+//! So every twin is a state that the cluster can reach. The search visits only one of the states
+//! that have the same set of twins. That loses nothing, if:
 //!
 //! 1. a twin follows from its state alone, whatever the path to it was;
 //! 2. a twin has exactly the renamed actions of its state;
 //! 3. a twin is judged like its state.
 //!
-//! Then the twins of the visited states include the start, and every successor of such a twin.
+//! Then the twins of the visited states include the start, and every successor of such a twin. So
+//! they include every reachable state, and each has the verdict of a visited one.
 //!
 //! # It verifies itself
 //!
@@ -39,8 +50,8 @@
 //!
 //! Symmetry is not used by searches with a checkpoint, breadth-first searches, searches with
 //! membership changes or transfers, or models without a cluster. Nor is it used if the system
-//! assumes a bound on the delay of messages, or if the generator limits a search to fewer than
-//! 200,000 states.
+//! assumes a bound on the delay of messages, or if a search is limited to fewer than
+//! 200,000 states, as some that a default check generates are.
 //!
 //! | file | content |
 //! |---|---|
@@ -84,29 +95,33 @@ pub(crate) struct Symmetry {
     plain: AnyModel,
     /// True if the system promises that its judgements ignore names, so that only reactions are
     /// compared.
-    is_promised: bool,
+    judges_without_names: bool,
     /// The images of a node, for each position that it may have.
     nodes: Vec<Images<AnyNode>>,
     envelopes: Images<AnyEnvelope>,
     ghosts: Images<AnyValue>,
     histories: Images<AnyHistory>,
+    /// The reactions that have been compared already.
     compared_reactions: MemoTable<ReactionKey, Shared<AnyReaction>>,
     /// The updates of the ghost and of the history that have been compared already.
     compared_observations: MemoTable<Observation, ()>,
+    /// Each thread's cache of the hashes of images, for fingerprints.
     hashes: ThreadLocal<RefCell<ImageHashes>>,
     difference: OnceLock<String>,
 }
 
 impl Symmetry {
-    /// Learns the images of the start. The model must intern its states. It must also sort the
-    /// messages that wait for a node's disk, because the order of a broadcast depends on names.
+    /// Learns the images of the start. The model must have a cache, because images are stored by
+    /// the numbers that it gives to values. It must also sort the messages that wait for a node's
+    /// disk, because the order of a broadcast depends on names.
     pub(crate) fn new(plain: AnyModel, renamings: Vec<Renaming>, threads: usize) -> Self {
         let start = &plain.start;
         let symmetry = Symmetry {
             renamings,
             // After a prefix, the nodes may differ, and the start is only assumed to be its own
             // twin. The promise does not cover that assumption, so everything is compared.
-            is_promised: plain.system.judges_without_names() && plain.are_nodes_alike(start),
+            judges_without_names: plain.system.judges_without_names()
+                && plain.are_nodes_alike(start),
             nodes: start.nodes().map(|_| Images::default()).collect(),
             envelopes: Images::default(),
             ghosts: Images::default(),
@@ -137,7 +152,8 @@ impl Symmetry {
     }
 
     /// The twins of a state with their renamings, without the state itself. There are none after a
-    /// difference, because images may then be made up.
+    /// difference. `compare.rs` then stores values as their own images, only so that threads can
+    /// finish.
     fn twins(&self, state: &AnyCluster) -> Vec<(&Renaming, AnyCluster)> {
         let others = self.renamings.iter().enumerate().skip(1);
         let twins = others.map(|(index, renaming)| (renaming, self.twin(state, index)));

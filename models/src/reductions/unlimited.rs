@@ -1,30 +1,33 @@
-//! Searches with any number of duplicates and crashes: the bound [`ANY`].
+//! Searches with `--duplicates any` or `--crashes any`: the bound [`ANY`].
 //!
-//! Such a budget is never spent, so states that would differ only in it are the same state. Crashes
-//! need nothing more.
+//! A state usually counts down the crashes and duplicates that are left, in its *budgets*. With
+//! `ANY`, it does not count them, so states that would differ only in that count are the same
+//! state. Such a search proves more, and is often smaller. Crashes need nothing more, but
+//! duplicates allow a further reduction.
 //!
 //! # The network as a set
 //!
-//! A *bag* is a network that keeps no order. If a message can be duplicated for free, one copy
-//! allows every behaviour that two do. And a message that stays in a bag allows every behaviour
-//! that its absence does, because it need never be delivered. So every delivery leaves its message
-//! in flight, and a message that is in flight is not added again. Each path with counted duplicates
-//! has a counterpart here through the same nodes, ghosts and histories. Each path here is a path
-//! with duplicates, and is replayed as such.
+//! Take a network that keeps no order. If a message can be duplicated for free, one copy allows
+//! every behaviour that two do. And a message that stays in flight allows every behaviour that its
+//! absence does, because it need never be delivered. So every delivery leaves its message in
+//! flight, and a message that is in flight is not added again.
+//!
+//! Each path with counted duplicates has a counterpart here that differs only in its network. Each
+//! path here is a path with duplicates, and is replayed as such.
 //!
 //! Some deliveries only add messages, as when a node repeats its response. The state after such a
 //! step can do all that the state before can. So the step is taken at once, and no other step is
 //! tried. Each such step adds a message, so no cycle of them can put off another step forever.
 //!
-//! # What it needs
-//!
-//! A message in flight must not hinder anything. So the set needs a bag without a limit on its
+//! A message in flight must not hinder anything. So the set needs a network without a limit on its
 //! size, and without an assumption on the time of arrival. Otherwise the copies are kept, and only
 //! the budget is unlimited.
 //!
-//! A judgement that reads the messages, or these two budgets, would see different values here. If a
-//! judgement does, the search ends with an error. The search also fails if only a message keeps a
-//! cluster from being stuck, because here that message never goes away.
+//! # When the search fails
+//!
+//! In the cases of `NeedsFiniteBounds`, the search ends with an error that asks for a number. A
+//! default check also tries `ANY` by itself, in place of a finite bound. If such a *trial* fails,
+//! the check searches with the finite bound instead.
 
 use std::fmt;
 
@@ -54,9 +57,8 @@ const IN_FLIGHT_MAX: usize = 250;
 /// of a state grows with their square.
 const OUTSTANDING_MAX: u8 = 24;
 
-/// The depth at which a *trial* gives up: a search in which the generator tries [`ANY`] in place of
-/// a finite bound. Finite searches are rarely deeper than 50, and stateright's memory grows with
-/// the square of the depth.
+/// The depth at which a trial gives up. Finite searches are rarely deeper than 50, and stateright's
+/// memory grows with the square of the depth.
 pub(crate) const TRIAL_DEPTH_MAX: usize = 300;
 
 /// The maximum number of repeats (crashes and duplicates) on a trial's path to a violation. With
@@ -66,35 +68,42 @@ pub(crate) const TRIAL_REPEATS_MAX: usize = 40;
 
 /// The reason why a search needs finite bounds in place of [`ANY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NeedsNumbers {
+pub(crate) enum NeedsFiniteBounds {
+    /// The system has read the messages in flight, or the crashes or duplicates that are left. It
+    /// would see other values than with a finite bound.
     JudgementCounts,
+    /// Only a message in flight keeps the cluster from being stuck. A set also keeps delivered
+    /// messages, so it cannot show whether that message is really left.
     OnlyMessagesRemain,
+    // The remaining cases suggest infinitely many states.
     MessagesPileUp,
     WritesPileUp,
     PathsGrow,
 }
 
-impl fmt::Display for NeedsNumbers {
+impl fmt::Display for NeedsFiniteBounds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            NeedsNumbers::JudgementCounts => f.write_str(
+            NeedsFiniteBounds::JudgementCounts => f.write_str(
                 "a property or a goal looks at the messages in flight, or at the crashes or duplicates \
                  that are left",
             )?,
-            NeedsNumbers::OnlyMessagesRemain => f.write_str(
+            NeedsFiniteBounds::OnlyMessagesRemain => f.write_str(
                 "whether the cluster is stuck depends on whether a message is still in flight",
             )?,
-            NeedsNumbers::MessagesPileUp => write!(
+            NeedsFiniteBounds::MessagesPileUp => write!(
                 f,
                 "more than {IN_FLIGHT_MAX} messages are in flight, as when each restart or each copy \
                  causes a new one"
             )?,
-            NeedsNumbers::WritesPileUp => write!(
+            NeedsFiniteBounds::WritesPileUp => write!(
                 f,
                 "a node has more than {OUTSTANDING_MAX} pending disk writes, as when each restart or \
                  each copy causes a new one"
             )?,
-            NeedsNumbers::PathsGrow => write!(f, "a path has more than {TRIAL_DEPTH_MAX} steps")?,
+            NeedsFiniteBounds::PathsGrow => {
+                write!(f, "a path has more than {TRIAL_DEPTH_MAX} steps")?
+            }
         }
         f.write_str("; give --duplicates and --crashes a number in place of `any`")
     }
@@ -108,7 +117,7 @@ impl Bounds {
 
 impl AnyModel {
     /// Returns whether the network can be treated as a set. Messages never leave a set, so the
-    /// search must use the shortcut by which an undelivered message represents a lost one.
+    /// search must let an undelivered message represent a lost one (`Shortcut::Losses`).
     pub(crate) fn allows_set(&self) -> bool {
         let bounds = &self.settings.bounds;
         bounds.get(Limit::Duplicates) == ANY
@@ -118,32 +127,36 @@ impl AnyModel {
             && self.uses(Shortcut::Losses)
     }
 
-    /// Ends the search if a judgement of the state depends on something that is not counted. `read`
-    /// has the parts that its invariants and goals have read.
-    pub(crate) fn require_no_counts(&self, state: &AnyCluster, read: Parts) {
-        // These two methods of the system read the state too, so their reads count.
-        let ask = || {
+    /// Ends the search if the system reads `Parts::COUNTS`: the messages in flight, or the crashes
+    /// or duplicates that are left. `read` has the parts that its properties and goals have read.
+    pub(crate) fn require_no_untracked_reads(&self, state: &AnyCluster, read: Parts) {
+        // The system also reads the state to say whether the cluster may stay there, and whether
+        // the search should stop there.
+        let (_, also_read) = track_reads(|| {
             (
                 self.system.may_end(state),
                 self.system.is_beyond(&self.start, state),
             )
-        };
-        if (read | track_reads(ask).1).overlaps(Parts::COUNTS) {
-            self.stats.mark_needs_numbers(NeedsNumbers::JudgementCounts);
+        });
+        if (read | also_read).overlaps(Parts::COUNTS) {
+            self.stats
+                .mark_needs_finite_bounds(NeedsFiniteBounds::JudgementCounts);
         }
     }
 
     /// Ends the search if repeats make the network grow without end.
     pub(crate) fn require_few_messages(&self, state: &AnyCluster) {
         if state.network.len() > IN_FLIGHT_MAX && self.settings.bounds.has_unlimited() {
-            self.stats.mark_needs_numbers(NeedsNumbers::MessagesPileUp);
+            self.stats
+                .mark_needs_finite_bounds(NeedsFiniteBounds::MessagesPileUp);
         }
     }
 
     /// Ends the search if repeats make the pending writes of a node grow without end.
     pub(crate) fn require_few_writes(&self, node: &AnyNode) {
         if node.outstanding > OUTSTANDING_MAX && self.settings.bounds.has_unlimited() {
-            self.stats.mark_needs_numbers(NeedsNumbers::WritesPileUp);
+            self.stats
+                .mark_needs_finite_bounds(NeedsFiniteBounds::WritesPileUp);
         }
     }
 
@@ -172,7 +185,9 @@ impl AnyModel {
         }
     }
 
-    /// Turns as many duplicates as possible into the only delivery of their message.
+    /// Simplifies a counterexample. In a set, every delivery counts as a duplicate, although most
+    /// messages arrive only once. This turns each into an ordinary delivery if `property` is then
+    /// still violated.
     pub(crate) fn without_needless_copies(
         &self,
         mut path: ReplayPath,
@@ -180,19 +195,17 @@ impl AnyModel {
     ) -> ReplayPath {
         for place in (0..path.len()).rev() {
             // `true` marks a delivery that leaves a copy in flight.
-            let (ReplayStep::Deliver(message, true), is_lost) = &path[place] else {
+            let (ReplayStep::Deliver(message, true), answer_lost) = &path[place] else {
                 continue;
             };
             let mut plainer = path.clone();
-            plainer[place] = (ReplayStep::Deliver(message.clone(), false), *is_lost);
+            plainer[place] = (ReplayStep::Deliver(message.clone(), false), *answer_lost);
 
-            let walk = self.replay(&plainer, true);
-            if walk
-                .broken
-                .as_ref()
-                .is_some_and(|it| it.property == property)
-            {
-                path = walk.replay_path();
+            let ends_at_impossible_step = true;
+            let replayed = self.replay(&plainer, ends_at_impossible_step);
+            let broken = replayed.broken.as_ref();
+            if broken.is_some_and(|it| it.property == property) {
+                path = replayed.replay_path();
                 // The path got shorter, so the remaining indices are stale. Start again.
                 if path.len() < plainer.len() {
                     return self.without_needless_copies(path, property);
@@ -213,10 +226,13 @@ pub(crate) fn count_repeats(path: &ReplayPath) -> usize {
     (0..path.len()).filter(is_repeat).count()
 }
 
+// A step has two effects: the `NetworkDelta` removes messages, and the `CoreDelta` has all else
+// except the node's new state, including the messages that are sent.
 impl CoreDelta {
     /// Returns whether the only effect is that a new message enters the set.
     pub(crate) fn only_adds(&self, state: &AnyCluster, action: &Action) -> bool {
-        // `None` means that the step leaves this part unchanged, so no property sees it.
+        // `None` means that the step leaves this part unchanged. The ghost is the system's record
+        // of past events.
         let is_unseen = self.ghost.is_none() && self.history.is_none() && self.broken.is_none();
         is_unseen
             && self
@@ -241,7 +257,7 @@ impl CoreDelta {
 impl NetworkDelta {
     /// Removes the messages that the step sends again, so that the set has one copy of each
     /// afterwards.
-    pub(crate) fn make_room(&mut self, before: &Network, action: &Action, effect: &CoreDelta) {
+    pub(crate) fn remove_resent(&mut self, before: &Network, action: &Action, effect: &CoreDelta) {
         for sent in effect.sent(action) {
             self.remove_if(before, |known| known == sent);
         }

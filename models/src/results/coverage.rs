@@ -1,4 +1,18 @@
-//! Counters that show what a search has done.
+//! `SearchStats`: the state that the threads of one search share. It has two jobs.
+//!
+//! First, it counts what the search has done, for the report: its states, actions and goals, and
+//! the bounds that it has hit.
+//!
+//! Second, it stops the search. While the stop flag is set, the model offers no actions, so the
+//! engine runs out of states. The flag is set from outside at a limit on time or memory, and from
+//! here if:
+//!
+//! - the search exceeds its limit on states (`spend_states`);
+//! - any number of crashes or duplicates turns out not to work (`mark_needs_finite_bounds`);
+//! - a reduction turns out to be unsound (`mark_revealing`).
+//!
+//! After the search, the flag is cleared, and the engine runs the model again to rebuild the path
+//! to a violation. That needs the actions, so each of these causes sets the flag only once.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU16, AtomicU32, AtomicU64, Ordering};
@@ -9,7 +23,7 @@ use thread_local::ThreadLocal;
 
 use crate::checking::events::{EventCounts, MostEvents};
 use crate::definition::bounds::Limit;
-use crate::reductions::unlimited::{NeedsNumbers, TRIAL_DEPTH_MAX};
+use crate::reductions::unlimited::{NeedsFiniteBounds, TRIAL_DEPTH_MAX};
 use crate::state::network::set_bits_descending;
 use crate::state::read_tracking::Parts;
 use tribunal_histories::named_enum;
@@ -26,7 +40,7 @@ named_enum! {
         Lose = "lose",
         /// A timer expires.
         Expire = "expire",
-        /// Persists complete.
+        /// Writes to a node's disk complete.
         Persist = "persist",
         /// A node crashes and recovers.
         Crash = "crash",
@@ -38,7 +52,7 @@ named_enum! {
         LoseAnswer = "lose-answer",
         /// An operator sends a request.
         Administer = "administer",
-        /// A node learns that a session is up or over.
+        /// A node learns that a *session*, its connection to a peer, is up or over.
         Tell = "tell",
         /// A session breaks.
         Break = "break",
@@ -55,22 +69,22 @@ named_enum! {
     }
 }
 
-/// The stop flag and the counters of a search. Each thread has its own counters, on separate
-/// cache lines.
+/// The stop flag and the counters of a search.
 #[derive(Debug, Default)]
 pub(crate) struct SearchStats {
     slots: ThreadLocal<ThreadCounters>,
     is_stopped: AtomicBool,
     /// The reason why the search needs finite bounds in place of any number of crashes or
     /// duplicates.
-    needs_numbers: OnceLock<NeedsNumbers>,
+    needs_finite_bounds: OnceLock<NeedsFiniteBounds>,
     /// The parts of a state whose reading ended the search. A *shortcut* skips states that differ
     /// only in some parts, so it is unsound once a property reads those parts.
     revealing: AtomicU16,
     /// The highest numbers of events, such as crashes and writes, that happened together on one
     /// path.
     most_events: Mutex<MostEvents>,
-    /// True if the search only tries out an unlimited bound, and gives up at [`TRIAL_DEPTH_MAX`].
+    /// True if a default check only tries out any number of crashes or duplicates, in place of a
+    /// finite bound. That may never end, so the search gives up at [`TRIAL_DEPTH_MAX`].
     pub(crate) is_trial: bool,
     /// A bit set of the limits that have disabled an action.
     limits: AtomicU32,
@@ -78,7 +92,8 @@ pub(crate) struct SearchStats {
     spent: AtomicU32,
     /// The states that the search may still judge, if they are limited.
     states_left: Option<AtomicI64>,
-    /// The extra states that slow steps are charged against the budget, if they are charged.
+    /// The slow steps and large values so far, converted to states. They count towards the limit on
+    /// states too. `None` if the search ignores these costs.
     surcharge: Option<AtomicU64>,
 }
 
@@ -87,10 +102,12 @@ pub(crate) struct SearchStats {
 const OWN_BOUND: u32 = 1 << 31;
 
 /// The flag in `spent` that some state *owed* a step: the cluster had work left, such as a waiting
-/// client. Only then has the search tested No Stuck State.
+/// client. Only then has the search tested the property No Stuck State, which demands that such a
+/// state has a step.
 const OWED_STEP: u32 = 1 << 31;
 
-/// Counters that a thread keeps for itself, and adds to `SearchStats` from time to time.
+/// Plain counters that a thread of a depth-first search keeps for itself, because they are faster
+/// than atomic ones. It adds them to its `ThreadCounters` from time to time.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct LocalCounts {
     pub(crate) judged: u64,
@@ -120,6 +137,8 @@ pub(crate) struct Coverage {
     pub(crate) most_events: MostEvents,
 }
 
+/// One thread's part of the counts. They are atomic so that the progress report can read them, and
+/// on cache lines of their own so that the threads do not slow each other down.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct ThreadCounters {
@@ -147,9 +166,8 @@ impl SearchStats {
 
     pub(crate) fn spend_states(&self, count: u64) {
         let count = count.cast_signed();
-        // Stop only when the limit is crossed: the old value is then at least 0, and less than
-        // `count`. Later calls must not stop again, because the path to a violation is rebuilt
-        // afterwards, which needs actions.
+        // Stop only in the call that crosses the limit: the old value is then at least 0, and less
+        // than `count`.
         if let Some(left) = &self.states_left
             && (0..count).contains(&left.fetch_sub(count, Ordering::Relaxed))
         {
@@ -186,8 +204,8 @@ impl SearchStats {
     }
 
     /// Records why the search needs finite bounds, and ends it.
-    pub(crate) fn mark_needs_numbers(&self, why: NeedsNumbers) {
-        if self.needs_numbers.set(why).is_ok() {
+    pub(crate) fn mark_needs_finite_bounds(&self, why: NeedsFiniteBounds) {
+        if self.needs_finite_bounds.set(why).is_ok() {
             self.set_stopped(true);
         }
     }
@@ -195,18 +213,17 @@ impl SearchStats {
     #[inline]
     pub(crate) fn note_depth(&self, depth: usize) {
         if self.is_trial && depth > TRIAL_DEPTH_MAX {
-            self.mark_needs_numbers(NeedsNumbers::PathsGrow);
+            self.mark_needs_finite_bounds(NeedsFiniteBounds::PathsGrow);
         }
     }
 
-    pub(crate) fn needs_numbers(&self) -> Option<NeedsNumbers> {
-        self.needs_numbers.get().copied()
+    pub(crate) fn needs_finite_bounds(&self) -> Option<NeedsFiniteBounds> {
+        self.needs_finite_bounds.get().copied()
     }
 
     /// Records that reading these parts has revealed a shortcut, and ends the search.
     pub(crate) fn mark_revealing(&self, read: Parts) {
-        // Stop only the first time: the path to a violation is rebuilt afterwards, which needs
-        // actions.
+        // Stop only the first time.
         if self.revealing.fetch_or(read.0, Ordering::Relaxed) == 0 {
             self.set_stopped(true);
         }
@@ -266,6 +283,7 @@ impl SearchStats {
         }
     }
 
+    /// Records that a limit has disabled an action.
     pub(crate) fn mark_hit(&self, limit: Limit) {
         set_flag(&self.limits, limit);
     }
@@ -274,6 +292,7 @@ impl SearchStats {
         is_set(&self.limits, limit)
     }
 
+    /// Records that an event of this kind has happened.
     pub(crate) fn mark_spent(&self, limit: Limit) {
         set_flag(&self.spent, limit);
     }

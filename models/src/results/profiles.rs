@@ -1,5 +1,13 @@
-//! Combines the reports of several searches into the report of one check. A *profile* is one named
-//! search.
+//! Combines the reports of several searches into the report of one check.
+//!
+//! A default check runs the system's predefined searches, its *profiles*, and then generates
+//! further ones.
+//!
+//! | method | adds | to |
+//! |---|---|---|
+//! | `of_all` | the predefined searches, each with a row of its own | a new report |
+//! | `add_tested` | a generated search, but only what it has tested | the report of the predefined searches |
+//! | `add_search` | a generated search, with its states and goals | the report of a check that has no predefined searches |
 
 use std::time::Duration;
 
@@ -20,6 +28,7 @@ impl Report {
         Report {
             system: system.name(),
             bug: bugs.find(|name| Some(*name) == options.bug.as_deref()),
+            // The value of `--host`: when disk writes complete.
             host: options.granularity,
             bounds: options.bounds.named(system.settings()),
             settings: system.settings(),
@@ -45,8 +54,8 @@ impl Report {
     }
 
     /// Adds a search without a violation, and keeps the verdict. A goal that the search missed
-    /// counts as not tested, because a wider search may reach it. A search that was cut only adds
-    /// the goals that it reached and the properties that it left undecided.
+    /// counts as not tested, because a wider search may reach it. A search that was cut short only
+    /// adds the goals that it reached and the properties that it left undecided.
     pub fn add_search(&mut self, mut other: Report) {
         for property in &mut other.properties {
             if property.result == PropertyResult::NotReached {
@@ -61,6 +70,8 @@ impl Report {
             return merge_properties(&mut self.properties, other.properties);
         }
 
+        // `merge_reports` takes these fields from the later search, but they describe the whole
+        // check.
         let other = Report {
             verdict: self.verdict.clone(),
             host: self.host,
@@ -94,16 +105,17 @@ impl Report {
             refuted.map(|one| (one.name, one.result)).collect()
         };
         // For each search, the properties that it violated and the goals that it missed.
-        let wrong: Vec<_> = reports.iter().map(|(_, report)| refuted(report)).collect();
+        let failures: Vec<_> = reports.iter().map(|(_, report)| refuted(report)).collect();
         let reports = reports.into_iter().map(|(_, report)| report);
         let merged = reports.reduce(merge_reports).expect("at least one search");
+
         // A search does not fail for missing a goal that another search reached. So only the
         // failures that remain after merging count.
-        let known = refuted(&merged);
-        for (profile, wrong) in profiles.iter_mut().zip(wrong) {
-            let mut wrong = wrong.iter();
-            let wrong = wrong.find(|(name, _)| known.iter().any(|known| known.0 == *name));
-            match (&profile.verdict, wrong) {
+        let remaining = refuted(&merged);
+        let remains = |name: &str| remaining.iter().any(|(other, _)| *other == name);
+        for (profile, own_failures) in profiles.iter_mut().zip(failures) {
+            let failure = own_failures.iter().find(|(name, _)| remains(name));
+            match (&profile.verdict, failure) {
                 (Verdict::Unknown(why), _) => profile.why = Some(why.clone()),
                 (_, Some((name, PropertyResult::Violated))) => {
                     profile.why = Some(format!("violates {name}"));
@@ -123,8 +135,8 @@ impl Report {
     }
 
     /// Adds the events and the properties that a further search has tested. Unlike with
-    /// `add_search`, the figures and the goals stay as they are. A search that was cut adds only
-    /// the properties that it left undecided.
+    /// `add_search`, the figures and the goals stay as they are. A search that was cut short adds
+    /// only the properties that it left undecided.
     pub fn add_tested(&mut self, other: &Report) {
         if !other.is_cut_short {
             self.never.retain(|limit| other.never.contains(limit));
@@ -145,7 +157,8 @@ impl Report {
     }
 
     /// Marks unreached goals as unknown, and returns them. This serves a check that is sharded over
-    /// several computers, where another shard may reach them.
+    /// several computers, where another shard may reach them. A goal that each search must reach
+    /// (`everywhere`) stays missed.
     pub fn defer_goals(&mut self) -> Vec<&'static str> {
         let is_deferred =
             |it: &&mut PropertyReport| it.result == PropertyResult::NotReached && !it.everywhere;
@@ -172,10 +185,11 @@ impl Report {
     /// prefix. Only used if nothing else is wrong.
     pub fn miss(&mut self, prefix: &'static str, why: String) {
         let about = "a search begins behind these steps";
-        // Report the prefix as a goal that no state has reached in a complete search.
+        // Report the prefix as a goal that was missed.
+        let (reaching_states, is_exhausted) = (0, true);
         self.properties.push(PropertyReport {
             why: Some(why),
-            ..PropertyReport::goal(prefix, about, 0, true)
+            ..PropertyReport::goal(prefix, about, reaching_states, is_exhausted)
         });
         self.verdict = Verdict::Invalid;
     }
@@ -185,6 +199,7 @@ fn merge_reports(one: Report, other: Report) -> Report {
     let mut all = Report {
         states_generated: one.states_generated + other.states_generated,
         states_unique: one.states_unique + other.states_unique,
+        // The further states that liveness properties have visited.
         states_on_ways: one.states_on_ways + other.states_on_ways,
         depth: one.depth.max(other.depth),
         time: one.time + other.time,
@@ -233,14 +248,25 @@ fn merge_properties(all: &mut Vec<PropertyReport>, others: Vec<PropertyReport>) 
     }
 }
 
-/// Merges the result of a further search into the known result of a property or goal.
+/// Merges the result of a further search into the known result of a property or goal. The higher
+/// result wins:
+///
+/// ```text
+/// property   NotTested < Holds      < Unknown < Violated
+/// goal       NotTested < NotReached < Unknown < Reached
+/// ```
+///
+/// `NotTested` means that a search could not have decided it, and `Unknown` that a search ended too
+/// early.
+///
+/// The exception is a goal that each search with sufficient bounds must reach (`everywhere`). For
+/// that, `NotReached` wins over `Reached`.
 fn merge_property(known: &mut PropertyReport, other: PropertyReport) {
     use PropertyResult::{Holds, NotReached, NotTested, Reached, Unknown, Violated};
     let count = known.count.map(|count| count + other.count.unwrap_or(0));
     match (known.result, other.result) {
-        // A goal that every search must reach stays missed.
         (NotReached, Reached) if known.everywhere => {}
-        // The new result overrides the known one.
+        // The new result is higher.
         (_, Violated)
         | (Holds | NotTested, Unknown)
         | (NotTested, Holds | Reached | NotReached)

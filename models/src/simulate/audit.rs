@@ -1,5 +1,9 @@
-//! Internals of simulations, for tests in crates that depend on this one. Each function panics if
-//! the simulator breaks a promise.
+//! Tests of the simulator itself. They need a real system such as Raft, so the crates that have one
+//! call them. Most assert something, and return a count by which the caller sees that the test was
+//! not empty.
+//!
+//! A simulation changes one state in place, while a search builds a new state for each step.
+//! Several tests compare the two.
 
 use std::rc::Rc;
 
@@ -14,7 +18,8 @@ use super::seed::{Keeping, SeedRun, SimSetup, run};
 use super::swarm::SwarmConfig;
 use super::world::SimCluster;
 
-/// Runs a seed. Returns the run, its cluster at the start, and its path as a search would take it.
+/// Simulates a seed. Returns its outcome, its cluster at the start, and its path as a search would
+/// take it.
 fn run_seed(
     spec: &SystemSpec,
     seed: u64,
@@ -48,19 +53,20 @@ pub fn actions_are_offered<S: ModelSystem>() -> usize {
     actions
 }
 
-/// Counts crashes after which only some of the node's outputs had left.
+/// Counts the crashes that came between two messages of one step, so that only the first ones were
+/// sent. This asserts nothing itself. The caller checks that there are enough.
 pub fn cut_short<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let mut cut_short = 0;
     for seed in 1..=150 {
         let (outcome, _, path) = run_seed(spec, seed, None);
-        // `lost` is the probability that a link loses a message. Such losses would look like those
-        // of a crash.
-        if outcome.conditions.lost > 0 {
+        // Skip seeds with lossy links, whose losses would look like those of a crash.
+        if outcome.conditions.loss_chance > 0 {
             continue;
         }
         // Without lossy links, only a crash loses a message right after the step that sent it.
-        // Count the losses of a message other than that step's first.
+        // The losses begin with the first message that did not get out. If that is the step's very
+        // first, none was sent, so it does not count.
         for ((_, action), (next, _)) in path.steps.iter().zip(outcome.taken.iter().skip(1)) {
             let sent: Vec<_> = action.sent().cloned().collect();
             let is_cut_short = match next {
@@ -73,21 +79,23 @@ pub fn cut_short<S: ModelSystem>() -> usize {
     cut_short
 }
 
-/// Asserts that consecutive seeds cover every pair of features. Returns the number of pairs.
+/// Asserts that consecutive seeds cover every pair of *features*: the things that a seed turns on
+/// or off, such as a kind of fault or lossy links. Returns the number of pairs.
 pub fn pairs_of_features<S: ModelSystem>() -> usize {
     let spec = &SystemSpec::of::<S>();
     let setup = SimSetup::new(spec, None, &[], None).expect("no bug");
     let features = &setup.space.features;
     let count = features.len() * (features.len() - 1) / 2;
     let mut pairs: Vec<Vec<SwarmFeature>> = Vec::new();
+    // Begin just after a multiple of 100. Those seeds may be long, which overrides some features.
     for seed in (1_001..).take(count) {
         let drawn = SwarmConfig::draw(&setup, seed);
         let has = |feature: &SwarmFeature| match *feature {
             SwarmFeature::Fault(fault) => drawn.faults.contains(&fault),
-            SwarmFeature::Has(limit) => drawn.bounds.get(limit) > 0,
-            SwarmFeature::Losses => drawn.lost > 0,
-            SwarmFeature::Copies => drawn.copied > 0,
-            SwarmFeature::EarlyTimers => drawn.early > 0,
+            SwarmFeature::Allows(limit) => drawn.bounds.get(limit) > 0,
+            SwarmFeature::Losses => drawn.loss_chance > 0,
+            SwarmFeature::Duplicates => drawn.duplicate_chance > 0,
+            SwarmFeature::EarlyTimers => drawn.early_chance > 0,
         };
         let pair = features::pair_for_seed(features, seed);
         assert!(pair.iter().all(has), "seed {seed}: {pair:?} of {drawn:?}");
@@ -118,7 +126,8 @@ pub fn compare_with_search<S: ModelSystem>(
 
     for (number, choice) in outcome.taken.iter().enumerate() {
         let action = model.chosen_action(&state, choice).expect("it is possible");
-        // A simulation has no budgets, so refill them before each step.
+        // A search counts down the events that its bounds allow. A simulation never runs out of
+        // them, so refill these budgets before each step.
         state.reset_budget(&model.settings.bounds);
         state = model.successor(&state, &action);
 
@@ -143,9 +152,11 @@ pub fn verdicts<S: ModelSystem>(bug: Option<&'static str>) -> [usize; 2] {
         let states = path.steps.iter().map(|(state, _)| state);
         for state in states.chain([&path.end]).skip(1) {
             let (system, history) = (&world.model.system, &state.history);
-            let whole = system.is_consistent(history, HistoryMode::Strict, None);
-            let by_event = history.typed::<S>().is_linearizable();
-            assert_eq!(by_event, whole, "seed {seed}: {history:?}");
+            // `Strict` is plain linearizability.
+            let only_property = None;
+            let whole = system.is_consistent(history, HistoryMode::Strict, only_property);
+            let incremental = history.typed::<S>().is_linearizable();
+            assert_eq!(incremental, whole, "seed {seed}: {history:?}");
             verdicts[usize::from(!whole)] += 1;
         }
     }

@@ -1,8 +1,11 @@
-//! Tests whether a step that a simulation chooses is possible, and turns its choices into a path of
-//! the state space that searches explore.
+//! Connects the random steps of a simulation, its *choices*, to the model that searches explore.
 //!
-//! A simulation does not compute all actions of a state in order to choose one. Budgets are
-//! refilled before every step, since the seed's random conditions already bound a run.
+//! A search lists all actions of a state. A simulation needs only one, so it picks a step first,
+//! and `resolve` tests whether that is possible. The bounds of a search do not apply, because a
+//! simulation is limited by its time and its number of steps.
+//!
+//! A simulation keeps no earlier states. To describe a counterexample, `path_of` takes its choices
+//! again as a search would, and keeps every state.
 
 use tribunal_machine::assumptions::Links;
 
@@ -17,7 +20,8 @@ use crate::steps::model::AnyModel;
 pub(super) type SimChoice = (ReplayStep, bool);
 
 impl AnyModel {
-    /// The step that a choice means in this state, if it is possible.
+    /// The step that a choice means in this state, if it is possible. A choice names a message by
+    /// its content, and a step by its *slot*, its place in this state's network.
     pub(super) fn resolve(&self, state: &AnyCluster, choice: &ReplayStep) -> Option<ModelStep> {
         let step = match *choice {
             ReplayStep::Deliver(ref envelope, copy) => {
@@ -39,18 +43,22 @@ impl AnyModel {
             Choose { node, case } => {
                 undecided == Some(node) && case < state.node(node).choice.cases
             }
-            // A node is *undecided* while it waits for a free choice, such as a vote, in the middle
-            // of a step. No other step is possible then.
+            // A node is *undecided* while its handler waits for a nondeterministic decision, such
+            // as a vote. Only `Choose`, which makes that decision, is possible then.
             _ if undecided.is_some() => false,
             _ if step.node().is_some_and(|node| state.is_halted(node)) => false,
+            // The message arrives, and a duplicate stays in flight.
             Deliver { copy: true, .. } => self.links == Links::Lossy,
-            // A repeated request stands for a duplicate of a client's request, so it cannot arrive
-            // as an ordinary message.
+            // The network can duplicate only messages. So that a client's request can arrive twice
+            // too, some nodes send it to themselves. Such a message is the duplicate, and arrives
+            // only as one.
             Deliver { slot, .. } => !state.network.at(slot).is_repeated_request,
             Lose { slot } => self.may_lose(state, state.network.at(slot)),
             Expire { node, timer, .. } => {
                 state.node(node).timer_index(timer).is_some() && self.may_expire(state, node, timer)
             }
+            // `outstanding` counts the node's pending disk writes. `count` of them complete, or
+            // `kept` of them survive a crash.
             Persist { node, count } => (1..=state.node(node).outstanding).contains(&count),
             Crash { node, kept, .. } if kept > state.node(node).outstanding => false,
             Crash { disk, .. } => disk != DiskFate::Damaged || self.may_damage(state),
@@ -58,11 +66,12 @@ impl AnyModel {
                 operation, again, ..
             } => {
                 let index = operation.into();
-                // A retry may overlap an earlier attempt. A *renewal* is a new attempt after all
-                // earlier ones were refused.
-                self.may_ask(state, index, again) || !again && self.may_renew(state, index)
+                // `again` marks a retry, which may overlap an earlier attempt. A *renewal* comes
+                // after all earlier attempts were refused, so it is sent like a first request.
+                let is_renewal = || !again && self.may_renew(state, index);
+                self.may_ask(state, index, again) || is_renewal()
             }
-            // A node learns whether its session with a peer is up.
+            // A node learns whether its connection to a peer is up.
             Tell { node, peer, up } => {
                 state.network.has_link_event(node, peer, up) && state.may_notify(node, peer, up)
             }
@@ -70,6 +79,7 @@ impl AnyModel {
                 let both_run = !state.is_halted(a) && !state.is_halted(b);
                 self.links == Links::Sessions && both_run && state.network.can_break(a, b)
             }
+            // An operator's request, such as for a compaction, if this simulation has that kind.
             Administer { limit, .. } => self.settings.bounds.get(limit) > 0,
             Tick { node } => self.may_tick(state, node),
             Halt { .. } => true,
@@ -81,16 +91,22 @@ impl AnyModel {
         self.settings.bounds.get(Limit::Retries) > 0
     }
 
-    /// Returns whether the operation can be requested. A retry is possible even after a response.
-    pub(super) fn may_ask(&self, state: &AnyCluster, index: usize, again: bool) -> bool {
-        let is_retry = state.ops()[index].stage != Stage::Planned;
-        again == is_retry && (!again || self.has_retries()) && self.may_request(state, index)
+    /// Returns whether the operation can be requested, either as a retry or for the first time. A
+    /// retry is possible even after a response.
+    pub(super) fn may_ask(&self, state: &AnyCluster, index: usize, is_retry: bool) -> bool {
+        let was_requested = state.ops()[index].stage != Stage::Planned;
+        let is_allowed = match is_retry {
+            true => was_requested && self.has_retries(),
+            false => !was_requested,
+        };
+        is_allowed && self.may_request(state, index)
     }
 
     /// Computes the action of a choice as a search would, without changing the state.
     pub(super) fn chosen_action(&self, state: &AnyCluster, choice: &SimChoice) -> Option<Action> {
-        let mut action = self.action(state, self.resolve(state, &choice.0)?);
-        action.answer_lost = choice.1;
+        let (step, answer_lost) = choice;
+        let mut action = self.action(state, self.resolve(state, step)?);
+        action.answer_lost = *answer_lost;
         Some(action)
     }
 
@@ -106,7 +122,8 @@ impl AnyModel {
                 break;
             }
             let action = self.chosen_action(&state, choice)?;
-            // `successor` spends a budget, so refill them first.
+            // `successor` counts down the events that the bounds allow. Refill these budgets first,
+            // so that they never run out.
             state.reset_budget(&self.settings.bounds);
             let next = self.successor(&state, &action);
             steps.push((std::mem::replace(&mut state, next), action));

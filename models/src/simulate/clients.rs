@@ -1,4 +1,12 @@
 //! The clients and operators of a simulation: when they send which request, and when they retry.
+//!
+//! A simulation has a fixed list of operations, its *plan*, and an operation is named by its index
+//! there. It runs in *phases*: first one with faults, and then several that test the recovery. A
+//! phase's `ClientLoad` says what its clients do, and when it is over. The virtual time begins at 0
+//! in each phase.
+//!
+//! An operation can be requested again in two ways. A *retry* may overlap an earlier attempt, and
+//! only some simulations allow it. A *renewal* comes after all earlier attempts were refused.
 
 use std::collections::BTreeSet;
 
@@ -20,17 +28,19 @@ use super::swarm::{Micros, RESERVED};
 pub(super) enum ClientLoad {
     /// All operations in any order, except the last few writes, which are reserved for testing
     /// progress after the faults.
-    Drawn,
+    Random,
     /// Operations until one that was requested in this phase succeeds. Reserved operations come
     /// first. `asked` has the operations requested so far, and `at` is the time of the latest
     /// request.
-    One { asked: BTreeSet<usize>, at: Micros },
+    UntilSuccess { asked: BTreeSet<usize>, at: Micros },
     /// No requests, until the cluster has reached its `SettlingAim`, such as that no work is left
     /// unfinished.
     Settling(Settling),
     /// No requests, until these nodes owe no response.
     Awaiting(Vec<NodeId>),
-    /// Repeats of planned operations, outside the history.
+    /// The caller sends operations again as often as it likes, for tests that need more requests
+    /// than the plan has. These requests stay outside the history, so their results are not
+    /// checked.
     Repeats(Repeats),
 }
 
@@ -38,12 +48,13 @@ pub(super) enum ClientLoad {
 pub(super) struct Settling {
     aim: SettlingAim,
     is_settled: bool,
+    /// The parts of the state that the aim reads. It is checked again only if one of them changes.
     dependencies: Dependencies,
 }
 
 /// The condition that a cluster without requests must reach.
 pub(super) enum SettlingAim {
-    /// These nodes leave nothing behind.
+    /// These nodes have no unfinished work, such as a replica that has yet to catch up.
     NothingLeft(Vec<NodeId>),
     /// The property of the final state with this index holds.
     End(usize),
@@ -56,7 +67,7 @@ pub(super) enum SettlingAim {
 #[derive(Default)]
 pub(super) struct Requestable {
     first_time: Vec<usize>,
-    again: Vec<usize>,
+    retries: Vec<usize>,
     /// The number of open operations.
     open: usize,
 }
@@ -82,12 +93,15 @@ impl SimPhase {
         }
         if let ClientLoad::Settling(settling) = &mut self.load {
             let judge = || match &settling.aim {
-                SettlingAim::NothingLeft(core) => self.world.left_behind(core).is_ok(),
-                // `is_to` tests whether the property's target is reached.
-                SettlingAim::End(index) => self.world.model.system.is_to(*index, &self.world.state),
+                SettlingAim::NothingLeft(nodes) => self.world.left_behind(nodes).is_ok(),
+                SettlingAim::End(index) => self
+                    .world
+                    .model
+                    .system
+                    .is_recovery_target(*index, &self.world.state),
                 SettlingAim::None => false,
             };
-            if let Some(is_settled) = settling.dependencies.repeat(changed, judge) {
+            if let Some(is_settled) = settling.dependencies.evaluate_if_changed(changed, judge) {
                 settling.is_settled = is_settled;
             }
         }
@@ -95,18 +109,21 @@ impl SimPhase {
 
     /// Schedules the next request, and sends one if a client has any to send.
     pub(super) fn send_request(&mut self) {
-        let think = self.conditions.think;
-        let next = self.now + self.rng.between(think / 2, think * 3 / 2) + 1;
+        let every = self.conditions.request_every;
+        let next = self.now + self.rng.between(every / 2, every * 3 / 2) + 1;
         self.events.push(next, SimEvent::Request);
+
         let picked = match &self.load {
-            ClientLoad::Drawn => self.draw_operation(),
-            ClientLoad::One { asked, at } => self.next_operation(asked, *at),
+            ClientLoad::Random => self.draw_operation(),
+            ClientLoad::UntilSuccess { asked, at } => self.next_operation(asked, *at),
             ClientLoad::Settling(_) | ClientLoad::Awaiting(_) | ClientLoad::Repeats(_) => None,
         };
-        let Some((index, again)) = picked else { return };
+        let Some((index, is_retry)) = picked else {
+            return;
+        };
         let Some(node) = self.pick_node() else { return };
-        if self.take_step(ModelStep::request(index, node, again))
-            && let ClientLoad::One { asked, at } = &mut self.load
+        if self.take_step(ModelStep::request(index, node, is_retry))
+            && let ClientLoad::UntilSuccess { asked, at } = &mut self.load
         {
             asked.insert(index);
             *at = self.now;
@@ -115,9 +132,12 @@ impl SimPhase {
 
     /// Schedules the next operator request, and sends a random one.
     pub(super) fn administer(&mut self) {
-        let every = self.conditions.administered;
+        let every = self.conditions.administer_every;
         let next = self.now + self.rng.between(every / 2, every * 3 / 2) + 1;
         self.events.push(next, SimEvent::Administer);
+
+        // `administration` lists the possible requests. The `Limit` of each is its kind, such as a
+        // compaction, and this simulation has the kinds whose limit is above 0.
         let model = &self.world.model;
         let limits = model.administration.iter().map(|each| each.limit);
         let mut limits: SmallVec<[Limit; 32]> = limits.collect();
@@ -141,10 +161,10 @@ impl SimPhase {
         let operations = self.world.state.ops();
         let answered = |index: &usize| matches!(operations[*index].stage, Stage::Ok(_));
         match &self.load {
-            ClientLoad::Drawn => false,
-            ClientLoad::One { asked, .. } => asked.iter().any(answered),
+            ClientLoad::Random => false,
+            ClientLoad::UntilSuccess { asked, .. } => asked.iter().any(answered),
             ClientLoad::Settling(settling) => settling.is_settled,
-            ClientLoad::Awaiting(core) => self.world.owed_answer(core).is_none(),
+            ClientLoad::Awaiting(nodes) => self.world.owed_answer(nodes).is_none(),
             ClientLoad::Repeats(repeats) => repeats.is_done(),
         }
     }
@@ -156,13 +176,14 @@ impl SimPhase {
         }
         let requestable = self.requestable.as_ref()?;
 
-        if self.world.model.has_retries() && self.rng.chance(self.conditions.again) {
-            return Some((*self.rng.pick(&requestable.again)?, true));
+        if self.world.model.has_retries() && self.rng.chance(self.conditions.retry_chance) {
+            return Some((*self.rng.pick(&requestable.retries)?, true));
         }
-        if requestable.open >= self.conditions.open {
+        if requestable.open >= self.conditions.open_max {
             return None;
         }
-        // In order seven times out of ten, so that a cas meets the value that it expects.
+        // Keep to the order of the plan seven times out of ten, so that a cas meets the value that
+        // it expects.
         let index = match self.rng.chance(700) {
             true => requestable.first_time.first(),
             false => self.rng.pick(&requestable.first_time),
@@ -185,10 +206,13 @@ impl SimPhase {
             let is_waited_for = progress.owing != 0 || !self.world.has_long_history();
             found.open +=
                 usize::from(is_waited_for && matches!(progress.stage, Stage::Open { .. }));
-            if model.may_ask(state, index, false) {
+
+            let may_ask = |is_retry| model.may_ask(state, index, is_retry);
+            let (as_first_request, as_retry) = (false, true);
+            if may_ask(as_first_request) {
                 found.first_time.push(index);
-            } else if model.may_ask(state, index, true) {
-                found.again.push(index);
+            } else if may_ask(as_retry) {
+                found.retries.push(index);
             }
         }
         found
@@ -208,32 +232,36 @@ impl SimPhase {
         self.next_operation(&BTreeSet::new(), self.now).is_some()
     }
 
-    /// Returns the first operation that a client may request, reserved ones first. `None` while an
-    /// earlier request is pending and has not timed out.
+    /// Returns the first operation that a client may request, reserved ones first, and whether that
+    /// is a retry. `None` while one of those that were `asked` has no response, and the latest has
+    /// not timed out.
     fn next_operation(&self, asked: &BTreeSet<usize>, at: Micros) -> Option<(usize, bool)> {
         let (model, state) = (&self.world.model, &self.world.state);
         let operations = state.ops();
         let stage = |index: &usize| &operations[*index].stage;
-        let is_in_time = self.now - at < CLIENT_TIMEOUT * self.conditions.election;
+        let is_in_time = self.now - at < CLIENT_TIMEOUT * self.conditions.election_timeout;
         let waits = |index: &usize| matches!(stage(index), Stage::Open { pending: 1.., .. });
         if is_in_time && asked.iter().any(waits) {
             return None;
         }
+
         let wanted = self.reserved_ops().into_iter().chain(0..operations.len());
         let mut possible = wanted.filter_map(|index| match stage(&index) {
             Stage::Ok(_) => None,
-            // Begin the operation again. That is safe even without retries, because no earlier
+            // Renew the operation. That is safe even without retries, because no earlier
             // attempt can take effect.
             Stage::Failed if model.may_renew(state, index) => Some((index, false)),
             stage => {
-                let again = !matches!(stage, Stage::Planned);
-                model.may_ask(state, index, again).then_some((index, again))
+                let is_retry = !matches!(stage, Stage::Planned);
+                model
+                    .may_ask(state, index, is_retry)
+                    .then_some((index, is_retry))
             }
         });
 
         // The object may refuse one operation for good, such as a transaction with a condition. So
         // after a while, try the operations in turn.
-        let timeouts = self.now / self.conditions.election;
+        let timeouts = self.now / self.conditions.election_timeout;
         if timeouts < INSISTING_TIMEOUTS {
             return possible.next();
         }
@@ -257,6 +285,6 @@ impl SimPhase {
 /// The time that a client waits for a response, in election timeouts.
 const CLIENT_TIMEOUT: u64 = 8;
 
-/// The number of election timeouts without a success after which clients try their operations in
-/// turn.
+/// The number of election timeouts after which clients try their operations in turn. They count
+/// from the start of the phase, which would have ended at a success.
 const INSISTING_TIMEOUTS: u64 = 32;

@@ -1,16 +1,26 @@
 //! Injects faults into a simulation, and applies their effects to events until they are healed.
 //!
-//! A network without sessions is a *bag* of unordered messages. With sessions, each link is an
-//! ordered *lane*. All chances are in thousandths.
+//! A network is either a *bag* of unordered messages, or has *sessions*: connections like those of
+//! TCP, with an ordered *lane* in each direction. All chances are in thousandths.
 //!
-//! A crashed node is modelled as one that pauses first and crashes when it returns, since it would
-//! lose everything in between anyway. Messages to a crashed node are lost, while messages to a
-//! paused node wait.
+//! The model has a single step for a crash with its restart, and knows no time in between. So a
+//! killed node is first only marked as `Down`, and keeps its state. The step is taken when the node
+//! returns. Meanwhile, `apply_faults` keeps all events from it:
 //!
-//! A node can crash between two messages of one step. Its connections break either at once or when it
+//! | the node or link is | a message to it |
+//! |---|---|
+//! | down or gone | is lost |
+//! | paused | waits |
+//! | cut by a partition | is lost, or waits for the heal |
+//!
+//! Reliable links resend their messages, so with them a message also waits for a node that is down,
+//! and for the heal of every partition.
+//!
+//! A node can crash between two messages of one step. Its sessions break either at once or when it
 //! restarts.
 //!
-//! With reliable links, a partition only holds messages back, and so does a node that is down.
+//! The tests of recovery, which follow the faults, also take nodes and links away: with `isolate`,
+//! `sever` and `mark_gone`. That is part of their setup, so reports do not count it as a fault.
 
 use std::collections::BTreeSet;
 
@@ -38,7 +48,7 @@ pub(super) struct ActiveFaults {
 }
 
 enum NodeOutage {
-    /// The node has crashed, and will restart.
+    /// The node has crashed, and will restart. With `damaged`, it will find its disk damaged.
     Down { damaged: bool },
     /// The node is paused, with the events that wait for it.
     Paused(Vec<SimEvent>),
@@ -57,7 +67,8 @@ impl ActiveFaults {
         }
     }
 
-    /// Returns a copy in which the same nodes are down, without any other fault.
+    /// Returns a copy in which the same nodes are down, without any other fault. A test of recovery
+    /// begins with it, and then restarts the nodes that it heals.
     pub(super) fn only_crashes(&self) -> Self {
         let mut copy = ActiveFaults::none(self.outages.len());
         for (copied, outage) in copy.outages.iter_mut().zip(&self.outages) {
@@ -84,8 +95,8 @@ impl ActiveFaults {
         {
             self.cut.extend([(node, other), (other, node)]);
         }
-        // Reports do not count this as a fault. Only the first effect of a partition is counted, so
-        // mark that as done.
+        // Only the first effect of a partition is counted. Mark that as done, so that nothing is
+        // counted.
         self.had_effect = true;
     }
 
@@ -93,11 +104,12 @@ impl ActiveFaults {
     pub(super) fn sever(&mut self, one: NodeId, other: NodeId) {
         self.cut.extend([(one, other), (other, one)]);
         self.is_severed = true;
-        // Reports do not count this as a fault.
+        // As in `isolate`, keep this from being counted.
         self.had_effect = true;
     }
 
-    pub(super) fn remove(&mut self, node: NodeId) {
+    /// Takes a node out of the cluster for good.
+    pub(super) fn mark_gone(&mut self, node: NodeId) {
         *self.outage(node) = Some(NodeOutage::Gone);
     }
 }
@@ -114,9 +126,9 @@ impl SimPhase {
                 waiting.push(event);
                 return None;
             }
-            // Reliable links try again later.
+            // Reliable links try again later, here after one election timeout.
             Some(NodeOutage::Down { .. }) if is_resent => {
-                let later = self.now + self.conditions.election;
+                let later = self.now + self.conditions.election_timeout;
                 self.events.push(later, event);
                 return None;
             }
@@ -140,7 +152,7 @@ impl SimPhase {
 
     fn drop_event(&mut self, event: SimEvent) {
         match event {
-            SimEvent::Arrive(envelope) => _ = self.take(ReplayStep::Lose(envelope)),
+            SimEvent::Arrive(envelope) => _ = self.take_replay_step(ReplayStep::Lose(envelope)),
             SimEvent::Link(node, peer, up) => _ = self.link_events.remove(&(node, peer, up)),
             SimEvent::Disk(node) => _ = self.writing.remove(&node),
             _ => {}
@@ -154,8 +166,10 @@ impl SimPhase {
         }
         match (&mut self.faults.held, event) {
             (Some(held), event) => held.push(event),
-            (None, SimEvent::Arrive(envelope)) => _ = self.take(ReplayStep::Lose(envelope)),
-            // A stream that loses data is closed.
+            (None, SimEvent::Arrive(envelope)) => {
+                _ = self.take_replay_step(ReplayStep::Lose(envelope))
+            }
+            // A session cannot lose a single message, so it breaks.
             (None, SimEvent::Lane { from, to }) => self.break_session(from, to),
             (None, _) => {}
         }
@@ -193,9 +207,9 @@ impl SimPhase {
 
     /// Sometimes crashes a node before its latest changes are durable.
     pub(super) fn crash_amid_writes(&mut self, node: NodeId) {
-        let may = self.conditions.faults.contains(&Fault::Kill);
+        let may_crash = self.conditions.faults.contains(&Fault::Kill);
         let writes = self.world.state.node(node).outstanding > 0;
-        if may && writes && self.rng.chance(self.conditions.amid_writes) {
+        if may_crash && writes && self.rng.chance(self.conditions.amid_writes) {
             self.stop_node(node, Fault::Kill);
         }
     }
@@ -203,20 +217,19 @@ impl SimPhase {
     /// Sometimes crashes a node between the messages of one step, since a server sends them one by
     /// one.
     pub(super) fn crash_amid_sends(&mut self, node: NodeId, effects: &StepEffects) {
-        // No message may be lost if the system assumes a bound on delays (lossless), or if its
-        // links resend (reliable).
-        let loses_none = self.world.is_lossless() || self.world.has_reliable_links();
-        let may = self.conditions.faults.contains(&Fault::Kill) && !loses_none;
+        // No message may be lost if the system assumes a bound on delays, or reliable links.
+        let loses_none = self.world.has_bounded_delays() || self.world.has_reliable_links();
+        let may_crash = self.conditions.faults.contains(&Fault::Kill) && !loses_none;
         let count = effects.sent().count() as u64;
-        if !may || count < 2 || !self.rng.chance(self.conditions.amid_sends) {
+        if !may_crash || count < 2 || !self.rng.chance(self.conditions.amid_sends) {
             return;
         }
         self.stop_node(node, Fault::Kill);
-        // The first `left` messages got out. The others are lost, or their session breaks.
-        let left = self.rng.between(0, count - 1) as usize;
-        for unsent in effects.sent().skip(left) {
+        // The first messages got out. The others are lost, or their session breaks.
+        let got_out = self.rng.between(0, count - 1) as usize;
+        for unsent in effects.sent().skip(got_out) {
             if self.world.is_bag() {
-                self.take(ReplayStep::Lose(unsent.clone()));
+                self.take_replay_step(ReplayStep::Lose(unsent.clone()));
             } else if !self.faults.is_out(unsent.to) {
                 self.break_session(node, unsent.to);
                 // Tell the receiver that the session is down. The sender has crashed, and needs no
@@ -243,9 +256,9 @@ impl SimPhase {
                 damaged: fault == Fault::Damage,
             },
         });
-        // Restart at once. A node that stayed down would lose messages, while properties still
-        // treat it as running.
-        if fault != Fault::Pause && self.world.is_lossless() {
+        // With a bound on delays, restart at once. A node that stayed down would lose messages,
+        // while properties still treat it as running.
+        if fault != Fault::Pause && self.world.has_bounded_delays() {
             return self.resume_node(node);
         }
 
@@ -254,7 +267,8 @@ impl SimPhase {
         let longest = self.conditions.fault_lasts;
         let until = self.now + self.rng.between(0, if at_once { 0 } else { longest });
         self.events.push(until, SimEvent::Resume(node));
-        // Peers notice a dead process by its sessions, but not a dead host.
+        // Usually only the process dies, and its peers see their sessions break. Otherwise the
+        // whole host is dead, and they notice nothing.
         if fault != Fault::Pause && !self.world.is_bag() && self.rng.chance(700) {
             let nodes = self.world.state.nodes();
             for peer in nodes.filter(|peer| *peer != node) {
@@ -263,6 +277,7 @@ impl SimPhase {
         }
     }
 
+    /// Ends the outage of a node, unless it is gone for good.
     pub(super) fn resume_node(&mut self, node: NodeId) {
         match self.faults.outage(node).take() {
             Some(NodeOutage::Down { damaged }) => {
@@ -271,7 +286,7 @@ impl SimPhase {
                 let outstanding = self.world.state.node(node).outstanding as u64;
                 let kept = self.rng.between(0, outstanding) as u8;
                 self.writing.remove(&node);
-                if damaged && self.take_step(ModelStep::crash(node, kept, true)) {
+                if damaged && self.take_step(ModelStep::crash(node, kept, damaged)) {
                     self.counts.count_effect(Fault::Damage);
                 } else if self.restart(node, kept) && !damaged {
                     self.counts.count_effect(Fault::Kill);
@@ -281,18 +296,20 @@ impl SimPhase {
                 if !waiting.is_empty() {
                     self.counts.count_effect(Fault::Pause);
                 }
-                waiting.into_iter().for_each(|it| self.plan_delayed(it));
+                waiting.into_iter().for_each(|it| self.schedule_delayed(it));
             }
-            // The node never returns, so put back the outage that `take` has removed.
-            Some(NodeOutage::Gone) => self.faults.remove(node),
+            // The node never returns, so put its outage back.
+            Some(NodeOutage::Gone) => self.faults.mark_gone(node),
             None => {}
         }
     }
 
     /// Restarts a crashed node. Returns whether the crash had an effect on it.
     fn restart(&mut self, node: NodeId, kept: u8) -> bool {
-        // Now and then, the node returns with an empty folder. Otherwise it restarts from its disk.
-        self.restart_without_folder(node) || self.take_step(ModelStep::crash(node, kept, false))
+        // Now and then, the node returns with an empty data folder. Otherwise it restarts from its
+        // disk.
+        let damaged = false;
+        self.restart_without_folder(node) || self.take_step(ModelStep::crash(node, kept, damaged))
     }
 
     /// Chooses the targets of a fault at random: a leader, one node, a minority, a majority or all.
@@ -346,8 +363,9 @@ impl SimPhase {
         self.faults.had_effect = false;
         // Half of the partitions delay messages instead of dropping them, and all do if none may be
         // lost.
-        let holds =
-            self.rng.chance(500) || self.world.is_lossless() || self.world.has_reliable_links();
+        let holds = self.rng.chance(500)
+            || self.world.has_bounded_delays()
+            || self.world.has_reliable_links();
         self.faults.held = holds.then(Vec::new);
         let lasts = self.conditions.fault_lasts;
         let until = self.now + self.rng.between(lasts / 4, lasts);
@@ -357,7 +375,7 @@ impl SimPhase {
     pub(super) fn heal_partition(&mut self) {
         self.faults.cut.clear();
         for event in self.faults.held.take().unwrap_or_default() {
-            self.plan_delayed(event);
+            self.schedule_delayed(event);
         }
     }
 

@@ -16,34 +16,41 @@ use super::world::ON_OFF_LIMITS;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SwarmFeature {
     Fault(Fault),
-    /// The limit is above zero.
-    Has(Limit),
+    /// This kind of request can happen: reads, retries, or an operator's, such as for a compaction.
+    Allows(Limit),
+    /// Links lose messages.
     Losses,
-    Copies,
+    /// Links duplicate messages.
+    Duplicates,
     /// Timers expire early.
     EarlyTimers,
 }
 
 /// Returns the features that this system can have, with these faults.
 pub(super) fn all_features(spec: &SystemSpec, faults: &[Fault]) -> Vec<SwarmFeature> {
-    let strikes = faults.iter().copied().map(SwarmFeature::Fault);
-    // Retries and operators' requests are either unlimited in a seed, or absent.
-    let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Has);
+    let of_faults = faults.iter().copied().map(SwarmFeature::Fault);
+    // Retries and operators' requests are either unlimited in a seed, or absent. Reads are not in
+    // that list, because a seed has a random number of them.
+    let limits = ON_OFF_LIMITS.into_iter().map(SwarmFeature::Allows);
     let others = [
-        SwarmFeature::Has(Limit::Reads),
+        SwarmFeature::Allows(Limit::Reads),
         SwarmFeature::Losses,
-        SwarmFeature::Copies,
+        SwarmFeature::Duplicates,
         SwarmFeature::EarlyTimers,
     ];
+
+    // The kind of event that a system must have for a feature.
     let needs = |feature: &SwarmFeature| match feature {
-        SwarmFeature::Has(limit) => Some(*limit),
+        SwarmFeature::Allows(limit) => Some(*limit),
         // Only lossy links lose and repeat messages; ordered connections (sessions) do neither. A
         // system has lossy links exactly if it can have duplicates.
-        SwarmFeature::Losses | SwarmFeature::Copies => Some(Limit::Duplicates),
+        SwarmFeature::Losses | SwarmFeature::Duplicates => Some(Limit::Duplicates),
         SwarmFeature::Fault(_) | SwarmFeature::EarlyTimers => None,
     };
-    let all = strikes.chain(limits).chain(others);
-    all.filter(|feature| needs(feature).is_none_or(|limit| spec.lacks(limit).is_none()))
+    // `lacks` returns the reason why the system cannot have an event.
+    let can_have = |limit: Limit| spec.lacks(limit).is_none();
+    let all = of_faults.chain(limits).chain(others);
+    all.filter(|feature| needs(feature).is_none_or(can_have))
         .collect()
 }
 

@@ -1,13 +1,17 @@
-//! One phase of a simulation: takes events from the queue and schedules their consequences. A seed
-//! has a *safety phase* with faults, and then a *liveness phase* without them.
+//! The event loop of a simulation: takes the next event from a queue in virtual time, lets the
+//! cluster (`world`) take the matching step, and schedules the consequences.
 //!
-//! A network without sessions is a *bag* of unordered messages. All chances are in thousandths.
+//! One `SimPhase` is one such loop, with its own virtual time. A simulation has a *safety phase*
+//! with faults, and then further phases without them, which test that the cluster recovers.
+//!
+//! A network is either a *bag* of unordered messages, or has *sessions*: connections like those of
+//! TCP, with an ordered *lane* in each direction. All chances are in thousandths.
 //!
 //! | event | time |
 //! |---|---|
 //! | a message arrives or is lost | after a random delay |
 //! | a timer expires | after its span, with jitter; setting it again replaces that |
-//! | a persist completes | after a random delay of the disk, several together |
+//! | a disk write completes | after a random delay of the disk, several together |
 //! | a client or an operator sends a request, a fault begins | at random intervals |
 //! | a clock ticks | at roughly equal intervals, within the drift |
 
@@ -34,18 +38,19 @@ use super::swarm::{Micros, SwarmConfig};
 use super::world::{SharedEnvelope, SimCluster, TakenStep};
 
 /// The number of messages in flight beyond which a phase ends. That is a hundred for each operation
-/// of the longest seeds, which have about 250.
+/// of the longest simulations, which have about 250.
 const IN_FLIGHT_MAX: usize = 25_000;
 
 /// A running phase: the cluster, the virtual time, the scheduled events and the active faults.
 pub(super) struct SimPhase {
     pub(super) world: SimCluster,
-    /// The delays, probabilities and faults that the seed has chosen.
+    /// The delays, probabilities and faults of this simulation, chosen by its seed.
     pub(super) conditions: SwarmConfig,
     pub(super) rng: SimRng,
     pub(super) now: Micros,
     pub(super) events: EventQueue,
     pub(super) faults: ActiveFaults,
+    /// The requests that clients send in this phase.
     pub(super) load: ClientLoad,
     /// The cached operations that clients can request. `None` after the clients' history has
     /// changed.
@@ -63,12 +68,15 @@ pub(super) struct SimPhase {
     pub(super) record: RunRecord,
 }
 
-/// The record that a run keeps of its steps. Most runs keep nothing: a run that fails is simply
+/// The record that a simulation keeps of its steps. Most keep nothing: one that fails is simply
 /// repeated.
 #[derive(Clone, Default)]
 pub(super) struct RunRecord {
+    /// The steps, for a counterexample.
     pub(super) taken: Option<Vec<SimChoice>>,
+    /// A line of text for each event, for `--events`.
     pub(super) lines: Option<Vec<String>>,
+    /// The last messages, for the report of a cluster that makes no progress.
     pub(super) messages: Option<LastMessages>,
 }
 
@@ -76,25 +84,25 @@ impl SimPhase {
     /// Continues from the state of `world`, and schedules everything that is in progress again.
     pub(super) fn new(
         world: SimCluster,
-        swarm: SwarmConfig,
+        conditions: SwarmConfig,
         rng: SimRng,
         load: ClientLoad,
     ) -> Self {
-        let mut run = SimPhase::without_events(world, swarm, rng, load);
-        run.plan_everything();
-        run
+        let mut phase = SimPhase::without_events(world, conditions, rng, load);
+        phase.schedule_everything();
+        phase
     }
 
     fn without_events(
         world: SimCluster,
-        swarm: SwarmConfig,
+        conditions: SwarmConfig,
         rng: SimRng,
         load: ClientLoad,
     ) -> Self {
         let nodes = world.state.size();
         SimPhase {
             world,
-            conditions: swarm,
+            conditions,
             rng,
             now: 0,
             events: EventQueue::default(),
@@ -115,8 +123,7 @@ impl SimPhase {
     /// on undisturbed.
     pub(super) fn fork(&self, rng: SimRng) -> Self {
         let (world, conditions) = (self.world.fork(), self.conditions.clone());
-        // `Drawn` clients request random operations from the plan, as in the safety phase.
-        let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Drawn);
+        let mut fork = SimPhase::without_events(world, conditions, rng, ClientLoad::Random);
         fork.now = self.now;
         fork.faults = self.faults.only_crashes();
         fork.record = self.record.clone();
@@ -129,40 +136,42 @@ impl SimPhase {
         self.faults = ActiveFaults::none(self.world.state.size());
         self.writing = Set::default();
         self.link_events.clear();
-        self.plan_everything();
+        self.schedule_everything();
     }
 
     /// Schedules the timers, disk writes, ticks and messages of the current state, and the first
     /// request and fault.
-    fn plan_everything(&mut self) {
+    fn schedule_everything(&mut self) {
         for node in self.world.state.nodes() {
             let timers = self.world.state.node(node).timers.clone();
             for timer in timers.iter().map(|timer| timer.name) {
                 let span = self.world.spans.get(&(node, timer)).copied();
                 self.set_timer(node, timer, Some(span.unwrap_or(Span::Election)));
             }
-            self.plan_disk(node);
+            self.schedule_disk(node);
             if matches!(self.world.model.clock, ClockUse::BoundedDrift { .. }) {
-                self.plan_tick(node);
+                self.schedule_tick(node);
             }
         }
 
-        // Schedule every copy of a message if all must arrive. If the system assumes a bound on
-        // delays, clocks wait for late messages, so a second copy that never arrived would stop
-        // them all. Reliable links deliver every copy too.
+        // A bag may hold several copies of a message. Usually one arrival is enough. But reliable
+        // links deliver every copy. So must a system that assumes a bound on delays: its clocks
+        // wait for late messages, so a second copy that never arrived would stop them all.
         let network = &self.world.state.network;
-        let must_all_arrive = self.world.is_lossless() || self.world.has_reliable_links();
+        let must_all_arrive = self.world.has_bounded_delays() || self.world.has_reliable_links();
         let in_flight: Vec<SharedEnvelope> = if must_all_arrive && network.is_bag() {
+            // All copies.
             network.bag().to_vec()
         } else {
+            // A bag's equal messages only once, or all messages of the lanes.
             network.handles().cloned().collect()
         };
         for envelope in in_flight {
-            self.plan_message(&envelope);
+            self.schedule_message(&envelope);
         }
-        self.plan_link_events();
+        self.schedule_link_events();
         self.events.push(self.now, SimEvent::Request);
-        if self.conditions.administered > 0 {
+        if self.conditions.administer_every > 0 {
             self.events.push(self.now, SimEvent::Administer);
         }
         if !self.conditions.faults.is_empty() {
@@ -218,7 +227,7 @@ impl SimPhase {
         };
         match event {
             SimEvent::Arrive(envelope) => self.arrive(envelope),
-            SimEvent::Lose(envelope) => _ = self.take(ReplayStep::Lose(envelope)),
+            SimEvent::Lose(envelope) => _ = self.take_replay_step(ReplayStep::Lose(envelope)),
             SimEvent::Lane { from, to } => self.arrive_in_order(from, to),
             SimEvent::Link(node, peer, up) => {
                 self.link_events.remove(&(node, peer, up));
@@ -232,13 +241,13 @@ impl SimPhase {
             }
             SimEvent::Disk(node) => self.complete_write(node),
             SimEvent::Tick(node) => {
-                self.plan_tick(node);
+                self.schedule_tick(node);
                 self.take_step(ModelStep::Tick { node });
             }
             SimEvent::Request => self.send_request(),
             SimEvent::Administer => self.administer(),
             SimEvent::Fault => {
-                self.plan_fault();
+                self.schedule_fault();
                 self.inject_fault();
             }
             SimEvent::Resume(node) => self.resume_node(node),
@@ -246,12 +255,13 @@ impl SimPhase {
         }
     }
 
+    /// Like `take_replay_step`, for a step that involves no message.
     pub(super) fn take_step(&mut self, step: ModelStep) -> bool {
-        self.take(ReplayStep::Step(step))
+        self.take_replay_step(ReplayStep::Step(step))
     }
 
-    /// Takes an action if possible and plans its consequences. Returns whether a node noticed.
-    pub(super) fn take(&mut self, step: ReplayStep) -> bool {
+    /// Takes a step if possible, and schedules its consequences. Returns whether a node noticed.
+    pub(super) fn take_replay_step(&mut self, step: ReplayStep) -> bool {
         if self.world.broken.is_some() {
             return false;
         }
@@ -260,11 +270,13 @@ impl SimPhase {
             .lines
             .is_some()
             .then(|| self.world.state.clone());
-        // If a refusal counts, the operation has failed and is used up. Only the safety phase
-        // allows that, because later phases need their operations. Otherwise the client asks
-        // another node.
-        let is_drawn = matches!(self.load, ClientLoad::Drawn);
-        self.world.skips_refusals = !(is_drawn && self.conditions.counts_refusals);
+
+        // A node may refuse a request at once, as a follower does. Usually the request then counts
+        // as not made, and its client asks another node. In some simulations the operation fails
+        // instead. That uses up one of a fixed number of operations, and later phases need theirs.
+        // So only the safety phase, which has the random load, allows it.
+        let is_safety_phase = matches!(self.load, ClientLoad::Random);
+        self.world.skips_refusals = !(is_safety_phase && self.conditions.counts_refusals);
         let loses_answers = &mut || self.rng.chance(self.conditions.answer_loss);
         let Some(taken) = self.world.take(&step, loses_answers) else {
             return false;
@@ -274,7 +286,8 @@ impl SimPhase {
         self.follow_up(taken)
     }
 
-    /// Counts a step that was just taken, and plans its consequences. Returns whether a node noticed.
+    /// Counts a step that was just taken, and schedules its consequences. Returns whether a node
+    /// noticed.
     pub(super) fn follow_up(&mut self, taken: TakenStep) -> bool {
         self.count_step(taken);
         if self.world.broken.is_some() {
@@ -288,6 +301,8 @@ impl SimPhase {
         if let Some(messages) = &mut self.record.messages {
             messages.note_sent(&self.world.model, self.now, &self.world.effects);
         }
+        // Some tests of recovery send requests of their own, and watch the responses and the
+        // leaders.
         if let (ClientLoad::Repeats(repeats), Some(node)) = (&mut self.load, taken.step.node()) {
             repeats.note_step(node, &mut self.world);
         }
@@ -295,7 +310,7 @@ impl SimPhase {
         // A consequence may be another step, which would overwrite the effects. So move them out
         // meanwhile.
         let effects = std::mem::take(&mut self.world.effects);
-        self.plan_consequences(taken.step, &effects);
+        self.schedule_consequences(taken.step, &effects);
         let is_noticed = !effects.is_no_op();
         self.world.effects = effects;
         self.make_choices();
@@ -337,7 +352,7 @@ impl SimPhase {
         }
     }
 
-    fn plan_consequences(&mut self, step: ModelStep, effects: &StepEffects) {
+    fn schedule_consequences(&mut self, step: ModelStep, effects: &StepEffects) {
         if let Some(node) = step.node() {
             if matches!(step, ModelStep::Crash { .. }) {
                 self.timer_ids.retain(|(other, _), _| *other != node);
@@ -345,16 +360,16 @@ impl SimPhase {
             for (timer, span) in &effects.timers {
                 self.set_timer(node, *timer, *span);
             }
-            self.plan_disk(node);
+            self.schedule_disk(node);
             // Sometimes crash the node while its writes are pending.
             self.crash_amid_writes(node);
         }
         for envelope in effects.sent() {
-            self.plan_message(envelope);
+            self.schedule_message(envelope);
         }
         use ModelStep::{Break, Crash, Tell};
         if let Tell { .. } | Break { .. } | Crash { .. } = step {
-            self.plan_link_events();
+            self.schedule_link_events();
         }
         if let Some(node) = step.node() {
             self.crash_amid_sends(node, effects);
@@ -394,24 +409,26 @@ impl SimPhase {
         let conditions = &self.conditions;
         let (least, most) = match span {
             Span::Heartbeat => (conditions.heartbeat, conditions.heartbeat),
-            Span::Election => (conditions.election, 2 * conditions.election),
-            Span::Retry => (conditions.election / 2, conditions.election),
+            Span::Election => (conditions.election_timeout, 2 * conditions.election_timeout),
+            Span::Retry => (conditions.election_timeout / 2, conditions.election_timeout),
         };
-        if self.rng.chance(self.conditions.early) {
+        if self.rng.chance(self.conditions.early_chance) {
             return self.rng.between(1, most);
         }
         self.rng.between(least, most)
     }
 
     /// Schedules the arrival or the loss of a message.
-    fn plan_message(&mut self, envelope: &SharedEnvelope) {
+    fn schedule_message(&mut self, envelope: &SharedEnvelope) {
         let mut at = self.now + self.delay();
-        // A repeated request only arrives as often as duplicates do, and late.
+        // Some nodes send a client's request to themselves, so that it can arrive twice like a
+        // message. That message is the duplicate, so it arrives only as often as other duplicates
+        // do, and late.
         if envelope.is_repeated_request {
-            if !self.rng.chance(self.conditions.copied) {
+            if !self.rng.chance(self.conditions.duplicate_chance) {
                 return;
             }
-            at += self.rng.between(0, self.conditions.election);
+            at += self.rng.between(0, self.conditions.election_timeout);
         }
 
         let (from, to) = (envelope.from, envelope.to);
@@ -419,22 +436,24 @@ impl SimPhase {
         let event = match self.world.is_bag() {
             false => SimEvent::Lane { from, to },
             true if is_certain => SimEvent::Arrive(envelope.clone()),
-            true if self.rng.chance(self.conditions.lost) => SimEvent::Lose(envelope.clone()),
+            true if self.rng.chance(self.conditions.loss_chance) => {
+                SimEvent::Lose(envelope.clone())
+            }
             true => SimEvent::Arrive(envelope.clone()),
         };
         self.events.push(at, event);
     }
 
     /// Schedules an event after the delay of a message.
-    pub(super) fn plan_delayed(&mut self, event: SimEvent) {
+    pub(super) fn schedule_delayed(&mut self, event: SimEvent) {
         let at = self.now + self.delay();
         self.events.push(at, event);
     }
 
     /// Chooses the delay of a message. Some are slower than several election timeouts.
     fn delay(&mut self) -> Micros {
-        let longest = if self.rng.chance(self.conditions.slow) {
-            5 * self.conditions.election
+        let longest = if self.rng.chance(self.conditions.slow_chance) {
+            5 * self.conditions.election_timeout
         } else {
             self.conditions.delay
         };
@@ -444,15 +463,15 @@ impl SimPhase {
     fn arrive(&mut self, envelope: SharedEnvelope) {
         if envelope.is_repeated_request {
             // `true` delivers the message as a duplicate.
-            self.take(ReplayStep::Deliver(envelope, true));
+            self.take_replay_step(ReplayStep::Deliver(envelope, true));
             return;
         }
-        if self.world.has_reliable_links() || !self.rng.chance(self.conditions.copied) {
+        if self.world.has_reliable_links() || !self.rng.chance(self.conditions.duplicate_chance) {
             return self.arrive_once(envelope);
         }
         // Deliver a duplicate, and let the remaining copy arrive later.
-        self.take(ReplayStep::Deliver(envelope.clone(), true));
-        let later = self.now + self.delay() + self.rng.between(0, self.conditions.election);
+        self.take_replay_step(ReplayStep::Deliver(envelope.clone(), true));
+        let later = self.now + self.delay() + self.rng.between(0, self.conditions.election_timeout);
         self.events.push(later, SimEvent::Arrive(envelope));
     }
 
@@ -460,11 +479,11 @@ impl SimPhase {
     /// which may have come while it was in flight.
     fn arrive_once(&mut self, envelope: SharedEnvelope) {
         let may_lose =
-            self.world.has_reliable_links() && self.world.state.has_faulty_end(&envelope);
-        if may_lose && self.rng.chance(self.conditions.lost) {
-            self.take(ReplayStep::Lose(envelope));
+            self.world.has_reliable_links() && self.world.state.has_crashed_endpoint(&envelope);
+        if may_lose && self.rng.chance(self.conditions.loss_chance) {
+            self.take_replay_step(ReplayStep::Lose(envelope));
         } else {
-            self.take(ReplayStep::Deliver(envelope, false));
+            self.take_replay_step(ReplayStep::Deliver(envelope, false));
         }
     }
 
@@ -475,20 +494,20 @@ impl SimPhase {
             Some(head) => self.arrive_once(head),
             None if network.has_queued(from, to) => {
                 // The receiver does not know of the session yet.
-                self.plan_delayed(SimEvent::Lane { from, to });
+                self.schedule_delayed(SimEvent::Lane { from, to });
             }
             None => {}
         }
     }
 
-    fn plan_disk(&mut self, node: NodeId) {
+    fn schedule_disk(&mut self, node: NodeId) {
         if self.world.state.node(node).outstanding > 0 && self.writing.insert(node) {
             let delay = self.rng.between(1, self.conditions.disk);
             self.events.push(self.now + delay, SimEvent::Disk(node));
         }
     }
 
-    /// Completes a write: usually all outstanding persists, sometimes only the oldest.
+    /// Completes a write: usually all that are pending, sometimes only the oldest.
     fn complete_write(&mut self, node: NodeId) {
         self.writing.remove(&node);
         let outstanding = self.world.state.node(node).outstanding as u64;
@@ -500,22 +519,22 @@ impl SimPhase {
         self.take_step(ModelStep::Persist { node, count });
     }
 
-    fn plan_tick(&mut self, node: NodeId) {
+    fn schedule_tick(&mut self, node: NodeId) {
         let tick = self.conditions.tick;
         let period = self.rng.between(tick * 3 / 4, tick * 5 / 4);
         self.events.push(self.now + period, SimEvent::Tick(node));
     }
 
-    fn plan_link_events(&mut self) {
+    fn schedule_link_events(&mut self) {
         let all: Vec<_> = self.world.state.network.link_events().collect();
         for (node, peer, up) in all {
             if self.link_events.insert((node, peer, up)) {
-                self.plan_delayed(SimEvent::Link(node, peer, up));
+                self.schedule_delayed(SimEvent::Link(node, peer, up));
             }
         }
     }
 
-    fn plan_fault(&mut self) {
+    fn schedule_fault(&mut self) {
         let every = self.conditions.fault_every;
         let next = self.now + self.rng.between(every / 2, every * 3 / 2);
         self.events.push(next, SimEvent::Fault);

@@ -1,12 +1,20 @@
-//! Runs one seed: a safety phase, then a liveness phase.
+//! Runs one simulation, also called a *seed*: a safety phase, then a liveness phase.
 //!
 //! In the safety phase, all faults that the seed chose may happen. Then a *core* of the nodes is
 //! healed: its nodes recover, and its messages are fast and never lost. All other nodes are gone
 //! for good. Healing all nodes would hide the effects of permanent faults (TigerBeetle's simulator
-//! has the same two phases). `liveness/` checks what the core does then.
+//! has the same two phases). `liveness/` checks that the core then makes progress. A failure to do
+//! so is a *stall*.
 //!
-//! A later restart or election often unblocks a stuck cluster. So copies of the cluster also go
-//! through the liveness phase in the middle of the safety phase.
+//! A cluster that gets stuck early is often unblocked by a later restart or election. A test only
+//! at the end would miss that bug. So there are three *recoveries*, the first two on copies of the
+//! cluster:
+//!
+//! ```text
+//! safety phase  ----------+----------+----------+
+//!                         |          |          |
+//! liveness phase        (copy)     (copy)      last
+//! ```
 
 use tribunal_machine::NodeId;
 use tribunal_machine::assumptions::Links;
@@ -27,9 +35,10 @@ use super::rng::{RngStream, SimRng};
 use super::swarm::{Fault, SwarmConfig, SwarmSpace};
 use super::world::SimCluster;
 
+/// The goal that counts the seeds whose history of hundreds of operations was checked to its end.
 const LONG_HISTORY: &str = "a long history is judged";
 
-/// The number of states of a run from which the cluster must recover, evenly spread.
+/// The number of states of a seed from which the cluster must recover, evenly spread.
 const RECOVERIES: u64 = 3;
 
 /// In one of this many seeds, the last recovery is *thorough*. It also checks that each node
@@ -37,24 +46,27 @@ const RECOVERIES: u64 = 3;
 /// few times as long as a seed, and such bugs seldom need rare faults.
 const THOROUGH_EVERY: u64 = 8;
 
-/// The outcome of one seed.
+/// The outcome of one seed. Each recovery overwrites the fields about it. A seed ends at its first
+/// violation, so they describe the recovery that failed, if any.
 pub(super) struct SeedRun {
-    /// The seed of the run's random numbers.
     pub(super) seed: u64,
     pub(super) counts: Counts,
+    /// A hash of all steps, by which a report shows that a seed repeats exactly.
     pub(super) digest: u64,
     pub(super) broken: Option<Violation>,
-    /// The choices before the violation, or before the liveness phase if that failed.
+    /// The steps before the violation, or before the liveness phase if that stalled.
     pub(super) taken: Vec<SimChoice>,
     /// The cluster size, delays and faults that the seed has chosen.
     pub(super) conditions: SwarmConfig,
+    /// The core of the recovery.
     pub(super) core: Vec<NodeId>,
-    /// True if the latest recovery was thorough.
+    /// True if the recovery was thorough.
     pub(super) is_thorough: bool,
-    /// True if the latest recovery followed the whole safety phase.
+    /// True if the recovery followed the whole safety phase.
     pub(super) is_last: bool,
-    /// True if only the liveness phase shows the violation, and no single step.
+    /// True if the violation is a stall, which no single step shows.
     pub(super) has_stalled: bool,
+    /// The events as text, with `Keeping::Lines`.
     pub(super) lines: Vec<String>,
 }
 
@@ -64,14 +76,15 @@ pub(crate) struct SimSetup<'a> {
     /// The settings whose values the user has fixed for all seeds.
     pub(super) fixed: &'a [(&'static str, u8)],
     pub(super) bug: Option<&'static str>,
+    /// The faults and settings that seeds choose from.
     pub(super) space: SwarmSpace,
 }
 
-/// The kind of record that a run keeps of its steps.
+/// The kind of record that a seed keeps of its steps.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Keeping {
     Nothing,
-    /// The choices, for a seed that fails. Every property is then judged after every step.
+    /// The steps, for a seed that fails. Every property is then judged after every step.
     Choices,
     /// A line for each event, for a trace.
     Lines,
@@ -139,13 +152,14 @@ pub(super) fn run_under(
     let mut world = conditions.new_cluster(setup);
     // Unless the exact failing step is needed, check the costly properties only now and then.
     if keeping != Keeping::Choices {
-        world.lighten();
+        world.defer_costly_checks();
     }
-    if world.is_lossless() {
-        conditions.lost = 0;
+    // A message that must arrive in time cannot be lost.
+    if world.has_bounded_delays() {
+        conditions.loss_chance = 0;
     }
     let rng = SimRng::new(seed, RngStream::Safety);
-    let mut safety = SimPhase::new(world, conditions.clone(), rng, ClientLoad::Drawn);
+    let mut safety = SimPhase::new(world, conditions.clone(), rng, ClientLoad::Random);
     safety.record = keeping.empty_record();
 
     let mut runner = SeedRunner {
@@ -193,8 +207,9 @@ impl SeedRunner<'_> {
             if self.outcome.broken.is_none() {
                 continue;
             }
-            // The copy has failed. If a node's `Debug` or description panics, report that instead,
-            // because no path could show such a state.
+            // The copy has failed, and the report will print the nodes' states. If their `Debug` or
+            // their description panics, it cannot. So test that first, and report such a panic
+            // instead.
             safety.world.broken = safety.world.format_panic();
             if safety.world.broken.is_some() {
                 break;
@@ -219,7 +234,8 @@ impl SeedRunner<'_> {
             // Heal all nodes in a seed with unusual settings, with which the system may tolerate
             // fewer failures. Also do so in a seed without faults, because a node that stays down
             // is a fault too.
-            let needs_all = safety.conditions.is_varied || safety.conditions.faults.is_empty();
+            let needs_all =
+                safety.conditions.has_unusual_settings || safety.conditions.faults.is_empty();
             self.outcome.core = draw_core(&safety.world, needs_all, core_rng);
             // An empty core means that no set of nodes must make progress. All nodes are then
             // healed, for the other stages.
@@ -239,7 +255,7 @@ impl SeedRunner<'_> {
             keeping: self.keeping,
             is_thorough: self.outcome.is_thorough,
             is_last: self.outcome.is_last,
-            only: None,
+            shortened_property: None,
             stopped: self.stopped,
         };
         let (mut later, stall) = liveness.run(safety.world)?;
@@ -297,6 +313,7 @@ pub(crate) fn system_faults(spec: &SystemSpec) -> Vec<Fault> {
         Fault::Kill | Fault::Halt | Fault::Damage if !spec.assumptions.has_crashes => false,
         Fault::Break => spec.assumptions.links == Links::Sessions,
         Fault::Halt => (spec.draws)().halts,
+        // Only data outside the journal can be damaged.
         Fault::Damage => spec.has_bulk,
         Fault::Kill | Fault::Pause | Fault::Partition => true,
     };
@@ -319,6 +336,9 @@ fn draw_core(world: &SimCluster, needs_all: bool, rng: &mut SimRng) -> Vec<NodeI
 
 /// Returns whether a new cluster must make progress without the nodes in `gone`. False if it is too
 /// large for a model.
+///
+/// `tribunal run` asks this about real servers, so that it demands the same progress as
+/// `draw_core`. `settings` are those of the servers.
 pub(crate) fn does_without(
     spec: &SystemSpec,
     nodes: u8,
@@ -326,7 +346,8 @@ pub(crate) fn does_without(
     settings: &[(&str, u8)],
 ) -> bool {
     let mut bounds = (spec.default_bounds)();
-    // The default bounds may be those of a search, whose settings no server has.
+    // The default bounds may set values that only suit a search. Reset them, and then apply the
+    // servers'.
     for setting in (spec.settings)() {
         bounds = bounds.with_setting((spec.settings)(), setting.name, setting.default);
     }
@@ -334,10 +355,13 @@ pub(crate) fn does_without(
         bounds = bounds.with_setting((spec.settings)(), name, *value);
     }
     bounds.nodes = nodes;
-    (1..=NODES_MAX).contains(&nodes) && {
-        let world = SimCluster::new(spec, &bounds, None, None);
-        let left = world.state.nodes().filter(|node| !gone.contains(node));
-        let left: Vec<NodeId> = left.collect();
-        world.model.system.must_progress(&world.state, &left)
+    if !(1..=NODES_MAX).contains(&nodes) {
+        return false;
     }
+
+    let (bug, operations) = (None, None);
+    let world = SimCluster::new(spec, &bounds, bug, operations);
+    let remaining = world.state.nodes().filter(|node| !gone.contains(node));
+    let remaining: Vec<NodeId> = remaining.collect();
+    world.model.system.must_progress(&world.state, &remaining)
 }

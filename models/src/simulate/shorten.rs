@@ -1,11 +1,17 @@
-//! Shortens the path to a violation and replays it.
+//! Turns a failing simulation, with thousands of steps, into a short counterexample.
 //!
-//! A simulation is a list of random choices. A *candidate* is a part of this list, without the
-//! choices that are no longer possible. It replaces the list if it violates the same property.
+//! A simulation is a list of *choices*: each is a step, and whether its responses are lost. A
+//! *candidate* is that list with some choices removed. It is replayed, without the choices that
+//! have become impossible, and replaces the list if it violates the same property. Candidates
+//! remove:
 //!
-//! Only the *safety phase*, in which faults are injected, is shortened. The *liveness phase*, which
-//! tests progress after the faults, runs again after the shorter safety phase, with its own random
-//! stream.
+//! 1. *chunks* of consecutive choices, as in delta debugging (`minimize`);
+//! 2. a *group*, such as all choices of n3, or all timeouts;
+//! 3. any *pair* of choices, such as a request and its response.
+//!
+//! Only the *safety phase*, in which faults are injected, is shortened. The violation may instead
+//! be a *stall*: a lack of progress in the *liveness phase* after the faults. That phase then runs
+//! again after each candidate, with its own random stream.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -34,16 +40,17 @@ pub(super) struct SeedFinding {
     pub(super) broken: Violation,
     pub(super) path: Vec<PathStep>,
     pub(super) script: Script,
-    /// Advice on the faults on the path, if the protocol could rule them out by an assumption, such
-    /// as that no node crashes.
+    /// A hint if the path has faults that the protocol may not be meant to survive, such as a
+    /// crash. It names the assumption by which the user can rule them out.
     pub(super) faults: Option<String>,
 }
 
-/// The limit on the actions for shortening all paths of a simulation, which take a few seconds.
-/// `ATTEMPT_ACTIONS_MAX` limits one attempt at one path. A time limit would not give the same path
-/// on every host.
+/// The number of actions that may be replayed for all shortening together. That takes a few
+/// seconds. A time limit would not give the same path on every host.
 const ALL_ACTIONS_MAX: u64 = 2_000_000;
-const ATTEMPT_ACTIONS_MAX: u64 = 600_000;
+
+/// The number of actions for one *pass*, which shortens one path as far as it can.
+const PASS_ACTIONS_MAX: u64 = 600_000;
 
 /// The work that is left for shortening paths.
 pub(super) enum ShorteningBudget {
@@ -60,10 +67,10 @@ impl ShorteningBudget {
         }
     }
 
-    /// Returns whether an attempt that has taken this many actions must end.
+    /// Returns whether a pass that has taken this many actions must end.
     pub(super) fn is_spent_by(&self, actions: u64) -> bool {
         match *self {
-            ShorteningBudget::Actions(left) => actions >= left.min(ATTEMPT_ACTIONS_MAX),
+            ShorteningBudget::Actions(left) => actions >= left.min(PASS_ACTIONS_MAX),
             ShorteningBudget::Until(end) => end.is_some_and(|end| Instant::now() >= end),
         }
     }
@@ -87,8 +94,8 @@ pub(super) fn shorten_outcome(
     stopped: &dyn Fn() -> bool,
 ) -> Option<SeedFinding> {
     let property = outcome.broken.as_ref()?.property;
-    // Repeat the liveness phase as it failed: with the same healed nodes (`core`) and the same
-    // stages.
+    // Repeat the liveness phase as it failed: with the same healed nodes (`core`), and the same
+    // optional tests (`is_thorough`, `is_last`). It need keep no record of its steps yet.
     let liveness = LivenessPhase {
         seed: outcome.seed,
         conditions: &outcome.conditions,
@@ -96,7 +103,7 @@ pub(super) fn shorten_outcome(
         keeping: Keeping::Nothing,
         is_thorough: outcome.is_thorough,
         is_last: outcome.is_last,
-        only: Some(property),
+        shortened_property: Some(property),
         stopped: &|| false,
     };
     let world = outcome.conditions.new_cluster(setup);
@@ -109,15 +116,20 @@ pub(super) fn shorten_outcome(
         tried: Vec::new(),
         cost: 0,
     };
-    // Try with and without removing groups first. The better way depends on the path.
+    // Make two passes, with and without removing groups first. The better way depends on the path.
     let paths = [true, false].map(|groups_first| {
         shrinker.cost = 0;
         let spent = Cell::new(false);
-        let mut attempt = |rest: &[SimChoice]| {
+        let mut try_candidate = |rest: &[SimChoice]| {
             spent.set(budget.is_spent_by(shrinker.cost) || stopped());
             (!spent.get()).then(|| shrinker.try_candidate(rest))?
         };
-        let path = shrink_choices(outcome.taken.clone(), groups_first, &spent, &mut attempt);
+        let path = shrink_choices(
+            outcome.taken.clone(),
+            groups_first,
+            &spent,
+            &mut try_candidate,
+        );
         budget.spend(shrinker.cost);
         path
     });
@@ -126,28 +138,28 @@ pub(super) fn shorten_outcome(
 }
 
 /// Tries a candidate. Returns the part that was used, if it still violates the property.
-type Attempt<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
+type TryCandidate<'a, T> = dyn FnMut(&[T]) -> Option<Vec<T>> + 'a;
 
-/// Removes neighbours, groups and pairs of choices as long as that helps.
+/// Removes chunks, groups and pairs of choices as long as that helps.
 fn shrink_choices(
     list: Vec<SimChoice>,
     groups_first: bool,
     spent: &Cell<bool>,
-    attempt: &mut Attempt<'_, SimChoice>,
+    try_candidate: &mut TryCandidate<'_, SimChoice>,
 ) -> Vec<SimChoice> {
     let mut best = match groups_first {
-        true => without_any_group(list, attempt),
+        true => without_any_group(list, try_candidate),
         false => list,
     };
     loop {
         let before = best.len();
         // Start with the cheapest way, and use a costlier one only when that removes nothing.
-        best = minimize(best, &mut *attempt);
+        best = minimize(best, &mut *try_candidate);
         if best.len() == before {
-            best = without_any_group(best, attempt);
+            best = without_any_group(best, try_candidate);
         }
         if best.len() == before {
-            best = without_pairs(best, spent, attempt);
+            best = without_pairs(best, spent, try_candidate);
         }
         if best.len() == before {
             return best;
@@ -155,39 +167,57 @@ fn shrink_choices(
     }
 }
 
-fn without_any_group(list: Vec<SimChoice>, attempt: &mut Attempt<'_, SimChoice>) -> Vec<SimChoice> {
-    (0..GROUPS).fold(list, |best, group| {
-        without_groups(best, |choice| group_keys(choice)[group], attempt)
+fn without_any_group(
+    list: Vec<SimChoice>,
+    try_candidate: &mut TryCandidate<'_, SimChoice>,
+) -> Vec<SimChoice> {
+    (0..GROUPINGS).fold(list, |best, grouping| {
+        without_groups(best, |choice| group_keys(choice)[grouping], try_candidate)
     })
 }
 
-const GROUPS: usize = 4;
+/// The number of ways to divide choices into groups.
+const GROUPINGS: usize = 4;
 
-/// Returns the groups of a choice: by its kind, by its node, by both, and by messages of one kind
-/// on one link. The choice's flag for lost responses plays no part.
-fn group_keys((step, _): &SimChoice) -> [u64; GROUPS] {
-    // The numbers 0, 1 and 2 only keep the hashes of the three variants apart. `copy` marks a
-    // duplicate. The numbers 0, 1 and 2 only keep the hashes of the three arms apart.
+/// Returns the choice's group in each grouping, as a hash. Choices are grouped:
+///
+/// 1. by their kind, such as all timeouts;
+/// 2. by their node;
+/// 3. by both;
+/// 4. for deliveries, by their link and their kind of message. Other choices go by their kind
+///    again.
+fn group_keys((step, _answer_lost): &SimChoice) -> [u64; GROUPINGS] {
+    // The values mean nothing. They only keep the keys of different groups apart.
+    const SALT: u64 = 0;
+    const DELIVERY: i32 = 0;
+    const LOSS: i32 = 1;
+    const OTHER_STEP: i32 = 2;
+    const ALL_LOSSES: u64 = 1;
+
     let (kind, node, link) = match step {
-        ReplayStep::Deliver(envelope, copy) => {
-            let link = content_hash(0, &(envelope.from, envelope.to, envelope.kind));
-            (content_hash(0, &(0, *copy)), Some(envelope.to), link)
+        ReplayStep::Deliver(envelope, is_duplicate) => {
+            let link = content_hash(SALT, &(envelope.from, envelope.to, envelope.kind));
+            (
+                content_hash(SALT, &(DELIVERY, *is_duplicate)),
+                Some(envelope.to),
+                link,
+            )
         }
-        ReplayStep::Lose(envelope) => (content_hash(0, &1), Some(envelope.to), 1),
+        ReplayStep::Lose(envelope) => (content_hash(SALT, &LOSS), Some(envelope.to), ALL_LOSSES),
         ReplayStep::Step(step) => {
-            let kind = content_hash(0, &(2, discriminant(step)));
+            let kind = content_hash(SALT, &(OTHER_STEP, discriminant(step)));
             (kind, step.node(), kind)
         }
     };
-    let both = content_hash(0, &(kind, node));
-    [kind, content_hash(0, &node), both, link]
+    let both = content_hash(SALT, &(kind, node));
+    [kind, content_hash(SALT, &node), both, link]
 }
 
 /// Tries to remove all choices of one group at once, for each group.
 fn without_groups<T: Clone>(
     list: Vec<T>,
     group: impl Fn(&T) -> u64,
-    attempt: &mut Attempt<'_, T>,
+    try_candidate: &mut TryCandidate<'_, T>,
 ) -> Vec<T> {
     let groups: BTreeSet<u64> = list.iter().map(&group).collect();
     groups.into_iter().fold(list, |best, left_out| {
@@ -196,14 +226,17 @@ fn without_groups<T: Clone>(
         if rest.len() == best.len() {
             return best;
         }
-        attempt(&rest).unwrap_or(best)
+        try_candidate(&rest).unwrap_or(best)
     })
 }
 
-/// Removes two choices at a time, such as a request and its response. `kept` tries a candidate, and
-/// returns the choices that it kept. The search stops once the budget is `spent`, because merely
+/// Removes two choices at a time, and stops once the budget is `spent`, because merely
 /// listing all pairs would take minutes.
-fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<'_, T>) -> Vec<T> {
+fn without_pairs<T: Clone>(
+    list: Vec<T>,
+    spent: &Cell<bool>,
+    try_candidate: &mut TryCandidate<'_, T>,
+) -> Vec<T> {
     let mut best = list;
     let mut first = 0;
     while first < best.len() && !spent.get() {
@@ -212,7 +245,7 @@ fn without_pairs<T: Clone>(list: Vec<T>, spent: &Cell<bool>, kept: &mut Attempt<
             let mut rest = best.clone();
             rest.remove(second);
             rest.remove(first);
-            kept(&rest).filter(|kept| kept.len() < best.len())
+            try_candidate(&rest).filter(|kept| kept.len() < best.len())
         });
         match shorter {
             Some(shorter) => best = shorter,
@@ -232,6 +265,7 @@ struct PathShrinker<'a> {
     snapshots: Vec<SimSnapshot>,
     /// Each choice of the last candidate, with the choice that was actually taken, if any.
     tried: Vec<(SimChoice, Option<SimChoice>)>,
+    /// The number of actions that this pass has replayed.
     cost: u64,
 }
 
@@ -240,7 +274,7 @@ impl PathShrinker<'_> {
         self.replay(choices);
         let broken = self.world.broken.as_ref().map(|broken| broken.property);
         // Some violations show in no single step, and need a check of their own at the end.
-        let still = match broken {
+        let still_fails = match broken {
             None if self.has_stalled => self.stalls(),
             None if self.property == NO_PANIC => self.world.format_panic().is_some(),
             // Steps do not check a history of more than 32 operations.
@@ -252,9 +286,11 @@ impl PathShrinker<'_> {
             broken => broken == Some(self.property),
         };
         let taken = self.tried.iter().filter_map(|(_, taken)| taken.clone());
-        still.then(|| taken.collect())
+        still_fails.then(|| taken.collect())
     }
 
+    /// Returns whether the property is about the clients' history, and that is too long for steps
+    /// to check.
     fn is_of_long_history(&self) -> bool {
         let is_it = |it: &AnyProperty| {
             it.name == self.property && matches!(it.check, CheckKind::History(_))
@@ -290,6 +326,7 @@ impl PathShrinker<'_> {
         stall.is_some_and(|stall| stall.violation.property == self.property)
     }
 
+    /// Replays the shortest list of choices, and describes it for the report.
     fn into_finding(
         mut self,
         setup: &SimSetup<'_>,
@@ -298,11 +335,11 @@ impl PathShrinker<'_> {
     ) -> Option<SeedFinding> {
         self.replay(choices);
         let world = self.world;
-        let walk = world.model.path_of(choices)?;
-        // Number the steps from 1. None belongs to a prefix.
-        let mut path = world.model.path_steps(&walk, 1, false);
-        let script = world.model.script(&walk);
-        let faults = name_faults(&world.model, setup.spec, &walk, 1);
+        let replayed = world.model.path_of(choices)?;
+        let (first_number, is_prefix) = (1, false);
+        let mut path = world.model.path_steps(&replayed, first_number, is_prefix);
+        let script = world.model.script(&replayed);
+        let faults = name_faults(&world.model, setup.spec, &replayed, first_number);
         let finding = |broken, path| SeedFinding {
             // Advice on ruling faults out is for a user's own mistake. A seeded bug is deliberate.
             faults: faults.filter(|_| setup.bug.is_none()),
@@ -312,9 +349,11 @@ impl PathShrinker<'_> {
             script,
         };
         let panic = || world.format_panic().filter(|_| self.property == NO_PANIC);
-        if let Some(broken) = walk.broken.clone().or_else(panic) {
-            // The first response that contradicts a long history may violate another of its
-            // properties.
+        if let Some(broken) = replayed.broken.clone().or_else(panic) {
+            // A simulation checks a long history only at its end, but this replay checks it after
+            // every response. The first wrong response may violate another property than the whole
+            // history does, such as Fail Means Never instead of Linearizability. That is a real
+            // violation too.
             let is_expected = broken.property == self.property || world.has_long_history();
             return is_expected.then(|| finding(broken, path));
         }
@@ -323,7 +362,7 @@ impl PathShrinker<'_> {
         self.liveness.keeping = Keeping::LastMessages;
         let (_, stall) = self.liveness.run(world)?;
         let stall = stall.filter(|it| it.violation.property == self.property)?;
-        path.push(stall.as_step(&walk));
+        path.push(stall.as_step(&replayed));
         Some(finding(stall.violation, path))
     }
 }

@@ -22,7 +22,11 @@ pub(super) struct Dependencies(Option<Parts>);
 impl Dependencies {
     /// Runs `judge`, unless its result cannot have changed since the last time.
     #[inline]
-    pub(super) fn repeat<T>(&mut self, changed: Parts, judge: impl FnOnce() -> T) -> Option<T> {
+    pub(super) fn evaluate_if_changed<T>(
+        &mut self,
+        changed: Parts,
+        judge: impl FnOnce() -> T,
+    ) -> Option<T> {
         if self.0.is_some_and(|read| !read.overlaps(changed)) {
             return None;
         }
@@ -107,7 +111,7 @@ impl StepJudge {
     pub(super) fn note_goals(&mut self, model: &AnyModel, state: &AnyCluster, changed: Parts) {
         self.open_goals.retain_mut(|(place, dependencies)| {
             let is_reached = || model.system.is_reached(*place, state);
-            dependencies.repeat(changed, is_reached) != Some(true)
+            dependencies.evaluate_if_changed(changed, is_reached) != Some(true)
         });
     }
 
@@ -124,7 +128,7 @@ fn find_among(
 ) -> Option<Violation> {
     for (place, dependencies) in invariants {
         let judge = || model.judge_one(*place, state);
-        if let Some(Some(violation)) = dependencies.repeat(changed, judge) {
+        if let Some(Some(violation)) = dependencies.evaluate_if_changed(changed, judge) {
             return Some(violation);
         }
     }

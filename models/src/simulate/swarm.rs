@@ -1,19 +1,36 @@
-//! The conditions of a *run*, which here is the simulation of one seed. Each seed first chooses
-//! them at random: cluster size, requests, delays, and the kinds and frequency of faults.
+//! Chooses the conditions of one simulation from its seed: the cluster size, the requests, the
+//! delays, and the kinds and frequency of faults. A *seed* also stands for that simulation here.
 //!
-//! This is swarm testing (Groce et al., ISSTA 2012). A run that can do everything does a little of
-//! everything, and misses states that need much of one thing or none of another. So each seed
-//! leaves out most kinds of faults and overdoes others.
+//! This is swarm testing (Groce et al., ISSTA 2012). A simulation that can do everything does a
+//! little of everything, and misses states that need much of one thing or none of another. So each
+//! seed leaves out most kinds of faults and overdoes others.
 //!
-//! - Three seeds in ten are *small*: three nodes, a few operations on one key at nearly the same
-//!   time, and many lost and late messages. Half of the others are *busy*: as many operations as a
-//!   short history has, most of which get an answer. A *tuned* system, which declares its own
-//!   minimal searches (`bases`), has neither kind.
-//! - Every hundredth seed is *long*, if the system allows it: about 200 operations, and no retries.
-//! - Seeds also try each setting of a `Protocol` at its least value, and at one above its default.
-//!   They also borrow the values that the system's predefined searches use. Seeds with such
-//!   settings test recovery only with all nodes up.
-//! - Half of the seeds take their operations from a workload of `run`, and half from the model.
+//! # Kinds of seeds
+//!
+//! `draw_usual` chooses all conditions. Some seeds then get a special shape:
+//!
+//! | kind | how many | has |
+//! |---|---|---|
+//! | long | every hundredth, if the system allows it | about 200 operations, and no retries |
+//! | small | three in ten of the rest | three nodes, a few operations at nearly the same time, and many lost and late messages |
+//! | busy | half of the rest | the system's maximum of operations, usually 32, most of which get a response |
+//!
+//! A *tuned* system, such as Raft, has chosen its own sizes and settings, so it gets no small or
+//! busy seeds. Half of all seeds take their operations from a workload of `tribunal run`, and half
+//! from the system's own fixed list, its *plan*.
+//!
+//! # Settings
+//!
+//! `spec.draws` has the system's ranges for all random choices. A setting gets its value by the
+//! first rule that applies:
+//!
+//! 1. The user has *fixed* it with `--set`.
+//! 2. The system has *listed* values for it in `draws`, of which a seed takes one.
+//! 3. It has its default. But half of the seeds may *vary* it, and take a value from one of the
+//!    system's predefined searches, or one near the default.
+//!
+//! A varied setting may change how many failures the system tolerates. So such a seed tests
+//! recovery only with all nodes up.
 
 use std::collections::BTreeSet;
 
@@ -32,37 +49,38 @@ pub(super) type Micros = u64;
 
 const MS: Micros = 1_000;
 
-/// Conditions of a run. Probabilities are in thousandths, and periods are approximate.
+/// The conditions of one seed. Probabilities are in thousandths, and periods are approximate.
 #[derive(Clone, Debug)]
 pub(super) struct SwarmConfig {
-    /// The bounds of the run. For retries and administration, it only matters whether the limit is 0.
+    /// The nodes, settings and operations. For retries and operators' requests, it only matters
+    /// whether the limit is 0.
     pub(super) bounds: Bounds,
     /// The workload and its operations, unless clients follow the system's plan.
     pub(super) workload: Option<(&'static str, Vec<WorkloadOp>)>,
-    /// True if a setting has an unusual value. The system's `must_progress`, which says how many
-    /// nodes it needs, may not allow for that value.
-    pub(super) is_varied: bool,
+    /// True if a setting was varied. The system's promises of progress may not hold for that value.
+    pub(super) has_unusual_settings: bool,
 
     /// The election timeout. Election timers take one to two times this long.
-    pub(super) election: Micros,
+    pub(super) election_timeout: Micros,
     /// The exact length of a heartbeat timer.
     pub(super) heartbeat: Micros,
     /// The probability that a timer expires early.
-    pub(super) early: u64,
+    pub(super) early_chance: u64,
     /// The longest usual delay of a message.
     pub(super) delay: Micros,
     /// The probability that a message is very slow.
-    pub(super) slow: u64,
+    pub(super) slow_chance: u64,
     /// The probability that a message is lost.
-    pub(super) lost: u64,
+    pub(super) loss_chance: u64,
     /// The probability that a message is duplicated.
-    pub(super) copied: u64,
+    pub(super) duplicate_chance: u64,
     /// The period of a clock's ticks.
     pub(super) tick: Micros,
     /// The longest delay of a disk write.
     pub(super) disk: Micros,
     pub(super) faults: Vec<Fault>,
     pub(super) fault_every: Micros,
+    /// The longest duration of a fault.
     pub(super) fault_lasts: Micros,
     /// The probability that a node crashes when it acts during a disk write, if crashes are on.
     pub(super) amid_writes: u64,
@@ -71,20 +89,21 @@ pub(super) struct SwarmConfig {
     /// The probability that a fault targets a leader.
     pub(super) at_leader: u64,
     /// The time between two client requests.
-    pub(super) think: Micros,
+    pub(super) request_every: Micros,
     /// The maximum number of operations that clients keep open at once.
-    pub(super) open: usize,
+    pub(super) open_max: usize,
     /// The probability that a request is a retry, if clients retry.
-    pub(super) again: u64,
+    pub(super) retry_chance: u64,
     /// The probability that a response is lost, if clients retry.
     pub(super) answer_loss: u64,
-    /// The time between two administrative requests; 0 for never.
-    pub(super) administered: Micros,
+    /// The time between two requests of an operator; 0 for never.
+    pub(super) administer_every: Micros,
     /// The probability that a request goes to a leader.
     pub(super) to_leader: u64,
     /// True if an operation fails when a node refuses it at once. Otherwise its client asks another
     /// node.
     pub(super) counts_refusals: bool,
+    /// The maximum virtual time of a phase.
     pub(super) duration: Micros,
     /// The maximum number of steps of the phase with faults.
     pub(super) steps: u64,
@@ -100,7 +119,7 @@ named_enum! {
         Pause = "pause",
         /// Links between two sides hold or drop messages, in one or both directions.
         Partition = "partition",
-        /// Sessions between nodes break.
+        /// Connections between nodes break.
         Break = "break",
         /// A node stops for good.
         Halt = "halt",
@@ -120,7 +139,7 @@ const LONG_EVERY: u64 = 100;
 /// such a seed has fewer operations that take effect.
 const REFUSALS_EVERY: u64 = 16;
 
-/// The share of small seeds in thousandths, unless the system has tuned its own searches.
+/// The share of small seeds in thousandths, unless the system is tuned.
 const SMALL_PERMILLE: u64 = 300;
 
 /// The share of busy seeds among the others, in thousandths.
@@ -134,9 +153,9 @@ pub(super) struct SwarmSpace {
     faults: Vec<Fault>,
     /// The things that a seed turns on or off, such as a kind of fault or lossy links.
     pub(super) features: Vec<SwarmFeature>,
-    /// The values of each setting that the system lists.
+    /// The possible values of each setting in a seed that does not vary settings.
     listed: SettingValues,
-    /// The values of each setting, including other values for the unlisted settings.
+    /// The possible values of each setting in a seed that does.
     pub(super) varied: SettingValues,
     has_small_seeds: bool,
 }
@@ -145,19 +164,19 @@ type SettingValues = Vec<(&'static str, Vec<u8>)>;
 
 impl SwarmSpace {
     pub(super) fn new(spec: &SystemSpec, fixed: &[(&'static str, u8)], faults: Vec<Fault>) -> Self {
-        // A system that declares its own minimal searches (`bases`) has chosen its sizes and its
-        // settings by itself.
+        // A system counts as tuned if it also declares how `tribunal check` should begin its
+        // generated searches.
         let is_tuned = !(spec.bases)().is_empty();
-        let (profiles, features) = ((spec.profiles)(), (spec.features)());
+        let (profiles, checked_features) = ((spec.profiles)(), (spec.features)());
         let other_values = |setting: &Setting| {
             let values = profiles
                 .iter()
                 .map(|it| it.bounds.setting((spec.settings)(), setting.name));
-            // Only vary a setting that is a feature. Any other setting may state an assumption that
-            // a property depends on.
-            let mut of_features = features.iter().flat_map(|it| &it.settings);
-            let is_feature = of_features.any(|(name, _)| *name == setting.name);
-            let near_default = setting.other_values().filter(|_| is_feature && !is_tuned);
+            // Try values near the default only if `tribunal check` varies this setting too. Any
+            // other setting may state an assumption that a property depends on.
+            let mut varied_by_check = checked_features.iter().flat_map(|it| &it.settings);
+            let may_vary = varied_by_check.any(|(name, _)| *name == setting.name);
+            let near_default = setting.other_values().filter(|_| may_vary && !is_tuned);
             values.chain(near_default).collect()
         };
 
@@ -182,9 +201,9 @@ impl SwarmConfig {
             self.bounds = self.bounds.with(Limit::Operations, 0).with(Limit::Reads, 0);
         }
         if spec.assumptions.links.are_reliable() {
-            self.copied = 0;
+            self.duplicate_chance = 0;
             // The messages of a node that has crashed can still be lost.
-            self.lost *= u64::from(spec.assumptions.has_crashes);
+            self.loss_chance *= u64::from(spec.assumptions.has_crashes);
         }
         self
     }
@@ -194,10 +213,10 @@ impl SwarmConfig {
         let usual = SwarmConfig::draw_usual(setup, seed);
         let rng = &mut SimRng::new(seed, RngStream::Length);
         if setup.spec.has_long_seeds && seed.is_multiple_of(LONG_EVERY) {
-            return usual.lengthen(rng);
+            return usual.make_long(rng);
         }
         if setup.space.has_small_seeds && rng.chance(SMALL_PERMILLE) {
-            return usual.narrow(setup, rng);
+            return usual.make_small(setup, rng);
         }
         if setup.space.has_small_seeds && rng.chance(BUSY_PERMILLE) {
             return usual.make_busy(setup, seed, rng);
@@ -208,7 +227,7 @@ impl SwarmConfig {
     /// Returns conditions under which a few operations on one key collide, in a small cluster that
     /// loses and reorders many messages. In a usual seed, the first operation is mostly over before
     /// the second begins, and some bugs show only at the first decision.
-    fn narrow(self, setup: &SimSetup<'_>, rng: &mut SimRng) -> Self {
+    fn make_small(self, setup: &SimSetup<'_>, rng: &mut SimRng) -> Self {
         let small = self.with_nodes(setup, SMALL_NODES).unwrap_or(self);
         let writes = rng.between(2, 4) as u8 + RESERVED;
         let reads = small.bounds.get(Limit::Reads).min(rng.between(1, 3) as u8);
@@ -221,7 +240,7 @@ impl SwarmConfig {
         // in the list of workloads. A workload that the user has chosen stays.
         let has_plan = setup.spec.workloads.iter().any(Option::is_none);
         let workload = small.workload.clone().filter(|_| !has_plan);
-        let delay = small.election / rng.one_of(&[2, 4, 8]);
+        let delay = small.election_timeout / rng.one_of(&[2, 4, 8]);
         SwarmConfig {
             bounds: if workload.is_some() {
                 small.bounds
@@ -230,11 +249,11 @@ impl SwarmConfig {
             },
             workload,
             delay,
-            slow: rng.one_of(&[50, 250]),
-            lost: rng.one_of(&[150, 300]),
+            slow_chance: rng.one_of(&[50, 250]),
+            loss_chance: rng.one_of(&[150, 300]),
             disk: small.disk.min(delay / 4),
-            think: delay / rng.one_of(&[1, 4, 16]),
-            open: 4,
+            request_every: delay / rng.one_of(&[1, 4, 16]),
+            open_max: 4,
             to_leader: 300,
             steps: small.steps.min(300),
             ..small
@@ -249,7 +268,6 @@ impl SwarmConfig {
             .with_nodes(setup, SMALL_NODES)
             .filter(|_| rng.chance(700));
         let busy = small.unwrap_or(self);
-        // The system's ranges for the random choices of a seed.
         let draws = (setup.spec.draws)();
         let reads = busy.bounds.get(Limit::Reads).min(rng.between(1, 8) as u8);
         let writes = draws.operations_max + draws.reads_max - reads;
@@ -274,23 +292,23 @@ impl SwarmConfig {
             false => busy.faults.clone(),
         };
 
-        let (election, quick) = (busy.election, busy.election / 20);
+        let (election_timeout, quick) = (busy.election_timeout, busy.election_timeout / 20);
         SwarmConfig {
             bounds,
             workload,
             faults,
-            early: rng.one_of(&[150, 400]),
+            early_chance: rng.one_of(&[150, 400]),
             delay: quick,
-            slow: rng.one_of(&[0, 50]),
-            lost: rng.one_of(&[100, 300, 500]),
+            slow_chance: rng.one_of(&[0, 50]),
+            loss_chance: rng.one_of(&[100, 300, 500]),
             disk: busy.disk.min(quick),
-            fault_every: election,
-            fault_lasts: 3 * election,
-            think: election / rng.one_of(&[1, 1, 2]),
+            fault_every: election_timeout,
+            fault_lasts: 3 * election_timeout,
+            request_every: election_timeout / rng.one_of(&[1, 1, 2]),
             // The checker of histories can try every order of this many operations.
-            open: 8,
+            open_max: 8,
             to_leader: 950,
-            duration: 100 * election,
+            duration: 100 * election_timeout,
             steps: 2_500,
             ..busy
         }
@@ -309,37 +327,37 @@ impl SwarmConfig {
 
     /// Returns conditions under which hundreds of operations complete, with compactions, membership
     /// changes and elections between them.
-    fn lengthen(self, rng: &mut SimRng) -> Self {
+    fn make_long(self, rng: &mut SimRng) -> Self {
         let bounds = self.bounds;
         let bounds = bounds.with(Limit::Operations, rng.between(150, 200) as u8);
         let bounds = bounds.with(Limit::Reads, rng.between(20, 50) as u8);
         let bounds = bounds.with(Limit::Compactions, 1).with(Limit::Changes, 1);
-        // With retries, each operation would need a session, and every snapshot would have them
-        // all.
+        // With retries, each operation would need a client session, and every snapshot would have
+        // them all.
         let bounds = bounds.with(Limit::Retries, 0);
 
-        let (election, quick) = (self.election, self.election / 20);
+        let (election_timeout, quick) = (self.election_timeout, self.election_timeout / 20);
         SwarmConfig {
             bounds,
             workload: None,
-            early: self.early.min(20),
+            early_chance: self.early_chance.min(20),
             delay: self.delay.min(quick),
-            slow: self.slow.min(5),
-            lost: self.lost.min(20),
-            copied: self.copied.min(20),
-            tick: self.tick.max(election),
+            slow_chance: self.slow_chance.min(5),
+            loss_chance: self.loss_chance.min(20),
+            duplicate_chance: self.duplicate_chance.min(20),
+            tick: self.tick.max(election_timeout),
             disk: self.disk.min(quick),
-            fault_every: 6 * election,
-            fault_lasts: 4 * election,
+            fault_every: 6 * election_timeout,
+            fault_lasts: 4 * election_timeout,
             amid_writes: self.amid_writes.min(2),
             amid_sends: self.amid_sends.min(2),
             at_leader: 700,
-            think: election / 8,
-            open: 8,
-            administered: election,
+            request_every: election_timeout / 8,
+            open_max: 8,
+            administer_every: election_timeout,
             to_leader: 950,
             counts_refusals: false,
-            duration: 60 * election,
+            duration: 60 * election_timeout,
             steps: 10_000,
             ..self
         }
@@ -351,8 +369,14 @@ impl SwarmConfig {
         // The seed is sure to have this pair of features. All others are left to chance.
         let pair = features::pair_for_seed(&setup.space.features, seed);
         let has = |feature| pair.contains(&feature);
-        let election = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
-        let delay = rng.one_of(&[MS, 5 * MS, election / 20, election / 4, election]);
+        let election_timeout = rng.one_of(&[20, 50, 150, 150, 300]) * MS;
+        let delay = rng.one_of(&[
+            MS,
+            5 * MS,
+            election_timeout / 20,
+            election_timeout / 4,
+            election_timeout,
+        ]);
         let kinds = rng.between(0, faults.len() as u64) as usize;
         let drawn = rng.sample(faults.to_vec(), kinds.max(1));
         let is_enabled = |fault: &Fault| drawn.contains(fault) || has(SwarmFeature::Fault(*fault));
@@ -367,30 +391,44 @@ impl SwarmConfig {
             faults: faults.iter().copied().filter(is_enabled).collect(),
             bounds,
             workload,
-            is_varied: bounds != usual,
+            has_unusual_settings: bounds != usual,
 
-            election,
-            heartbeat: election / rng.one_of(&[2, 4, 6]),
-            early: rng.one_or_zero(&[20, 150, 400], 500, has(SwarmFeature::EarlyTimers)),
+            election_timeout,
+            heartbeat: election_timeout / rng.one_of(&[2, 4, 6]),
+            // `one_or_zero` takes one of the values with the given chance, or surely if the seed's
+            // pair has the feature. Otherwise it returns 0.
+            early_chance: rng.one_or_zero(&[20, 150, 400], 500, has(SwarmFeature::EarlyTimers)),
             delay,
-            slow: rng.one_of(&[0, 0, 20, 100, 250]),
-            lost: rng.one_or_zero(&[10, 100, 300], 600, has(SwarmFeature::Losses)),
-            copied: rng.one_or_zero(&[20, 150], 500, has(SwarmFeature::Copies)),
-            tick: election * rng.one_of(&[1, 4, 16]) / 4,
-            disk: rng.one_of(&[1, MS, 10 * MS, delay, election / 2, 2 * election]),
-            fault_every: election * rng.one_of(&[1, 4, 8, 16, 40]) / 4,
-            fault_lasts: election * rng.one_of(&[1, 10, 30, 80]) / 10,
+            slow_chance: rng.one_of(&[0, 0, 20, 100, 250]),
+            loss_chance: rng.one_or_zero(&[10, 100, 300], 600, has(SwarmFeature::Losses)),
+            duplicate_chance: rng.one_or_zero(&[20, 150], 500, has(SwarmFeature::Duplicates)),
+            tick: election_timeout * rng.one_of(&[1, 4, 16]) / 4,
+            disk: rng.one_of(&[
+                1,
+                MS,
+                10 * MS,
+                delay,
+                election_timeout / 2,
+                2 * election_timeout,
+            ]),
+            fault_every: election_timeout * rng.one_of(&[1, 4, 8, 16, 40]) / 4,
+            fault_lasts: election_timeout * rng.one_of(&[1, 10, 30, 80]) / 10,
             amid_writes: rng.one_of(&[0, 0, 5, 40]),
             amid_sends: rng.one_of(&[0, 0, 10, 60]),
             at_leader: rng.one_of(&[0, 300, 700]),
-            think: rng.one_of(&[delay, election / 10, election / 2, 2 * election]),
-            open: rng.between(1, 10) as usize,
-            again: rng.one_of(&[50, 200, 500]),
+            request_every: rng.one_of(&[
+                delay,
+                election_timeout / 10,
+                election_timeout / 2,
+                2 * election_timeout,
+            ]),
+            open_max: rng.between(1, 10) as usize,
+            retry_chance: rng.one_of(&[50, 200, 500]),
             answer_loss: rng.one_of(&[0, 100, 400]),
-            administered: election * rng.one_of(&[1, 2, 4, 16]) / 2,
+            administer_every: election_timeout * rng.one_of(&[1, 2, 4, 16]) / 2,
             to_leader: rng.one_of(&[300, 700, 950]),
             counts_refusals: seed % REFUSALS_EVERY == REFUSALS_EVERY - 1,
-            duration: election * rng.one_of(&[10, 20, 40, 100]),
+            duration: election_timeout * rng.one_of(&[10, 20, 40, 100]),
             steps: rng.one_of(&[200, 500, 1000, 3000]),
         }
     }
@@ -403,25 +441,27 @@ impl SwarmConfig {
         SimCluster::new(setup.spec, &self.bounds, setup.bug, operations)
     }
 
-    /// Returns the conditions of the liveness phase, in which a node may wait for `longest_wait`
-    /// ticks.
+    /// Returns the conditions of the liveness phase. A correct node may wait by its clock, for
+    /// example until a lease has ended. `longest_wait` is the maximum of that in ticks, and extends
+    /// the time limit.
     pub(super) fn fault_free(&self, longest_wait: u64) -> Self {
-        let quick = (self.election / 50).max(2);
+        let quick = (self.election_timeout / 50).max(2);
         SwarmConfig {
-            early: 0,
+            early_chance: 0,
             delay: self.delay.min(quick),
-            slow: 0,
-            lost: 0,
-            copied: 0,
+            slow_chance: 0,
+            loss_chance: 0,
+            duplicate_chance: 0,
             disk: self.disk.min(quick),
             faults: Vec::new(),
             amid_writes: 0,
             amid_sends: 0,
-            administered: 0,
-            heartbeat: self.election / 4,
-            think: self.election / 4,
+            administer_every: 0,
+            heartbeat: self.election_timeout / 4,
+            request_every: self.election_timeout / 4,
             answer_loss: 0,
-            duration: self.election * LIVENESS_TIMEOUT + self.tick * longest_wait * WAIT_FACTOR,
+            duration: self.election_timeout * LIVENESS_TIMEOUT
+                + self.tick * longest_wait * WAIT_FACTOR,
             steps: u64::MAX,
             ..self.clone()
         }
@@ -445,12 +485,14 @@ impl SwarmConfig {
         all.extend(self.workload.iter().map(|it| ("workload", it.0.to_owned())));
         all.extend([
             ("of any number", on.join(", ")),
-            ("election timers from", time(self.election)),
-            ("timers that expire early", permille(self.early)),
+            ("election timers from", time(self.election_timeout)),
+            ("timers that expire early", permille(self.early_chance)),
             ("message delay up to", time(self.delay)),
             (
                 "messages slow, lost, twice",
-                [self.slow, self.lost, self.copied].map(permille).join(", "),
+                [self.slow_chance, self.loss_chance, self.duplicate_chance]
+                    .map(permille)
+                    .join(", "),
             ),
             ("disk delay up to", time(self.disk)),
             ("faults", faults.join(", ")),
@@ -464,9 +506,9 @@ impl SwarmConfig {
 /// The time in which a healed cluster must make progress, in election timeouts.
 const LIVENESS_TIMEOUT: u64 = 100;
 
-/// The number of a node's longest waits that a recovery may take. A clock that must not get ahead
-/// of the others skips up to half of its ticks, and a node may wait for a second lease after the
-/// first.
+/// The number of a node's longest waits that a recovery may take. A node may wait for a second
+/// lease after the first. And each wait may take twice as long as its ticks suggest: a tick is
+/// skipped if its clock would get too far ahead of the others, which happens to up to half of them.
 const WAIT_FACTOR: u64 = 4;
 
 /// The number of attempts to choose settings that do not conflict with the fixed ones.
@@ -488,19 +530,18 @@ fn draw_bounds(setup: &SimSetup<'_>, rng: &mut SimRng, pair: &[SwarmFeature]) ->
     let bounds = drawn.or_else(|| fixed_bounds(setup).find(fits));
     let bounds = bounds.expect("some cluster has the settings that are fixed");
     let operations = rng.between(1, u64::from(draws.operations_max - RESERVED)) as u8 + RESERVED;
-    let reads_min = pair.contains(&SwarmFeature::Has(Limit::Reads)).into();
+    let reads_min = pair.contains(&SwarmFeature::Allows(Limit::Reads)).into();
     let reads = rng.between(reads_min, draws.reads_max.into()) as u8;
     let bounds = bounds
         .with(Limit::Operations, operations)
         .with(Limit::Reads, reads);
     ON_OFF_LIMITS.into_iter().fold(bounds, |bounds, limit| {
-        let is_there = rng.chance(400) || pair.contains(&SwarmFeature::Has(limit));
+        let is_there = rng.chance(400) || pair.contains(&SwarmFeature::Allows(limit));
         bounds.with(limit, is_there.into())
     })
 }
 
-/// In half of the seeds, varies the settings that the system's [`crate::system::SeedParams`] leave
-/// out.
+/// In half of the seeds, varies the settings that are neither fixed nor listed.
 fn vary_settings(setup: &SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bounds {
     let (spec, mut bounds) = (setup.spec, usual);
     let pairs = setup.space.listed.iter().zip(&setup.space.varied);
@@ -513,8 +554,8 @@ fn vary_settings(setup: &SimSetup<'_>, usual: Bounds, rng: &mut SimRng) -> Bound
     bounds
 }
 
-/// Returns the values that seeds choose from. Unlisted settings have their default, and their
-/// `other_values`.
+/// Returns the values that seeds choose from. A setting that is neither fixed nor listed has its
+/// default, and its `other_values`.
 fn setting_values(
     spec: &SystemSpec,
     fixed: &[(&'static str, u8)],
@@ -523,8 +564,8 @@ fn setting_values(
     let draws = (spec.draws)().settings;
     let values = |setting: &Setting| {
         let given = fixed.iter().rfind(|(name, _)| *name == setting.name);
-        let drawn = draws.iter().find(|(name, _)| *name == setting.name);
-        let values = match (given, drawn) {
+        let listed = draws.iter().find(|(name, _)| *name == setting.name);
+        let values = match (given, listed) {
             (Some((_, value)), _) => vec![*value],
             (None, Some((_, []))) => vec![setting.default],
             (None, Some((_, values))) => values.to_vec(),
@@ -549,6 +590,7 @@ fn with_settings(
     })
 }
 
+/// Returns the bounds with only the fixed settings, for each cluster size.
 fn fixed_bounds(setup: &SimSetup<'_>) -> impl Iterator<Item = Bounds> {
     let SimSetup { spec, fixed, .. } = *setup;
     let sizes = (spec.draws)().nodes.iter();

@@ -1,9 +1,21 @@
-//! The cluster of a simulation, which takes one step after the other and keeps no earlier state. A
-//! *run* here is the simulation of one seed.
+//! The cluster of a simulation, which takes one step after the other and keeps no earlier state.
 //!
 //! A search computes a new state for each step, because it needs the old state too. Here the same
-//! code of nodes, observers and properties works on the state in place. A copy of the cluster
-//! shares all parts with the original until one of the two changes them.
+//! code of nodes and properties works on the state in place. A copy of the cluster shares all parts
+//! with the original until one of the two changes them.
+//!
+//! `SimCluster::take` takes a step:
+//!
+//! 1. `react` gives the node its input.
+//! 2. If the step has changed nothing, such as a request that is refused at once, it may be
+//!    *futile*. It then counts as not taken.
+//! 3. `complete` updates the rest of the state: the faults, the network, the clients' history, and
+//!    the *ghost*, which is the system's record of past events.
+//! 4. `complete` checks the properties.
+//!
+//! Checking all properties after every step would be slow. So a step notes what it has changed: the
+//! kinds of `Parts` in `TakenStep::changed`, and the nodes in `state.touched`. Only the properties
+//! that read those are checked again.
 
 use std::rc::Rc;
 
@@ -48,8 +60,8 @@ pub(super) struct SimCluster {
     pub(super) skips_refusals: bool,
     /// The names of the *rules*, the properties of a single step, that apply only in some states.
     conditional_rules: Rc<[&'static str]>,
-    /// True if properties are checked. If false, the ghost (the system's record of past events) and
-    /// the history stay unchanged, and only a panic is a violation.
+    /// True if properties are checked. If false, the ghost and the history stay unchanged, and only
+    /// a panic is a violation.
     is_judged: bool,
 }
 
@@ -72,6 +84,7 @@ pub(super) struct TakenStep {
     pub(super) changed: Parts,
 }
 
+/// A state to which the cluster can return while a counterexample is shortened.
 pub(super) struct SimSnapshot {
     state: AnyCluster,
     broken: Option<Violation>,
@@ -80,13 +93,17 @@ pub(super) struct SimSnapshot {
 
 pub(super) type SharedEnvelope = Shared<AnyEnvelope>;
 
-/// Lifts the limits on all events, except the on-off limits that the seed has turned off.
-fn relaxed_bounds(drawn: Bounds) -> Bounds {
-    let left_out = ON_OFF_LIMITS.into_iter().filter(|it| drawn.get(*it) == 0);
-    left_out.fold(unlimited(drawn), |bounds, limit| bounds.with(limit, 0))
+/// Lifts the limits on all events, except the on-off limits that this simulation has turned off.
+fn relaxed_bounds(chosen_bounds: Bounds) -> Bounds {
+    let left_out = ON_OFF_LIMITS
+        .into_iter()
+        .filter(|it| chosen_bounds.get(*it) == 0);
+    left_out.fold(unlimited(chosen_bounds), |bounds, limit| {
+        bounds.with(limit, 0)
+    })
 }
 
-/// The limits that are either unbounded or zero in a run.
+/// The limits that are either unbounded or zero in a simulation.
 pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
     Limit::Retries,
     Limit::Compactions,
@@ -95,24 +112,27 @@ pub(super) const ON_OFF_LIMITS: [Limit; 4] = [
 ];
 
 impl SimCluster {
-    /// Starts a cluster. Without `operations`, clients follow the system's plan.
+    /// Starts a cluster. The clients' *plan*, their fixed list of operations, is `operations` or
+    /// else the system's own.
     pub(super) fn new(
         spec: &SystemSpec,
-        drawn: &Bounds,
+        chosen_bounds: &Bounds,
         bug: Option<&'static str>,
         operations: Option<&[WorkloadOp]>,
     ) -> Self {
         let settings = Settings {
-            bounds: relaxed_bounds(*drawn),
+            bounds: relaxed_bounds(*chosen_bounds),
+            // A disk write takes time, and completes in a step of its own.
             granularity: Granularity::Staged,
             reductions: Reductions::NONE,
         };
-        let system = spec.system(drawn, bug, operations);
-        // The 0 is the salt for fingerprints, which a simulation does not need.
-        let mut model = AnyModel::new(system.clone(), spec, settings, 0);
+        let system = spec.system(chosen_bounds, bug, operations);
+        // Only the fingerprints of a search need a salt.
+        let salt = 0;
+        let mut model = AnyModel::new(system.clone(), spec, settings, salt);
         // Report a *dead* message, which the system declares harmless, if it has an effect after
         // all. That declaration only holds without a seeded bug.
-        model.judges_dead = bug.is_none();
+        model.checks_dead_messages = bug.is_none();
         let mut state = model.start.clone();
 
         let mut spans = TimerSpans::default();
@@ -183,13 +203,14 @@ impl SimCluster {
         self.memos.fill(NodeMemo::default());
     }
 
-    /// Returns whether the network is a bag: it has no sessions, and keeps no order.
+    /// Returns whether the network is a bag: it has no connections, and keeps no order.
     pub(super) fn is_bag(&self) -> bool {
         self.state.network.is_bag()
     }
 
-    /// Returns whether time waits for messages, so that links lose none.
-    pub(super) fn is_lossless(&self) -> bool {
+    /// Returns whether the system assumes that every message arrives within some time. None may
+    /// then be lost, and a node's clock waits for a message that is late.
+    pub(super) fn has_bounded_delays(&self) -> bool {
         self.model.synchrony.is_some()
     }
 
@@ -198,9 +219,9 @@ impl SimCluster {
         self.model.links.are_reliable()
     }
 
-    /// Checks that the healed nodes in `core` have no unfinished work.
-    pub(super) fn left_behind(&self, core: &[NodeId]) -> Judgement {
-        self.model.system.left_behind(&self.state, core)
+    /// Checks that these nodes, which are up and connected, have no unfinished work.
+    pub(super) fn left_behind(&self, healed: &[NodeId]) -> Judgement {
+        self.model.system.left_behind(&self.state, healed)
     }
 
     /// Returns an operation that one of these nodes has received and not answered.
@@ -217,8 +238,10 @@ impl SimCluster {
         *self.memos[index_of(node)].leads.get_or_insert_with(ask)
     }
 
-    /// Takes a step, unless it is impossible or futile, and judges the result. If a client would
-    /// retry without the step's responses, `loses_answers` decides whether they are lost.
+    /// Takes a step, unless it is impossible or futile, and judges the result.
+    ///
+    /// Losing a response matters only if its client can retry. In that case, `loses_answers`
+    /// decides whether the step's responses are lost.
     pub(super) fn take(
         &mut self,
         choice: &ReplayStep,
@@ -236,16 +259,12 @@ impl SimCluster {
             ReplayStep::Deliver(envelope, _) => Some(envelope),
             ReplayStep::Lose(_) | ReplayStep::Step(_) => None,
         };
-        // A node can pause in the middle of a step for a *free choice*, such as a vote. After the
-        // choice, everything counts as changed, because no property has seen what the first part of
-        // the step changed. The messages and the budgets (`BEYOND_CORE`) count as changed in every
-        // step.
-        let is_choice = matches!(step, ModelStep::Choose { .. });
         let mut taken = TakenStep {
             step,
             answer_lost: false,
-            changed: Parts::BEYOND_CORE | Parts::ALL.only_if(is_choice),
+            changed: changed_anyway(step),
         };
+
         let mut is_futile = false;
         self.broken = or_panic(|| {
             let of_reaction = self.react(step, message);
@@ -267,14 +286,15 @@ impl SimCluster {
         Some(taken)
     }
 
-    /// Requests a planned operation again, under a number of its own.
+    /// Sends an operation of the plan again, for tests of recovery that need more requests than the
+    /// plan has. The request stays outside the history, and its response carries `number`.
     pub(super) fn repeat(&mut self, operation: usize, node: NodeId, number: u32) -> TakenStep {
         debug_assert!(!self.is_judged);
         let mut taken = TakenStep {
             // With `false`, this is a first attempt and not a retry.
             step: ModelStep::request(operation, node, false),
             answer_lost: false,
-            changed: Parts::BEYOND_CORE,
+            changed: MESSAGES_AND_BUDGETS,
         };
 
         self.effects.clear();
@@ -297,7 +317,7 @@ impl SimCluster {
         // Deadness and the conditions of rules depend on the state before the step, so evaluate
         // them first.
         let dead = message.filter(|it| {
-            self.model.judges_dead && self.model.system.is_dead(it, self.state.node(id))
+            self.model.checks_dead_messages && self.model.system.is_dead(it, self.state.node(id))
         });
 
         let rules = self.conditional_rules.iter().copied();
@@ -362,8 +382,6 @@ impl SimCluster {
 
     /// Updates the rest of the state after the node has reacted, and returns the first violation.
     fn complete(&mut self, taken: &mut TakenStep) -> Option<Violation> {
-        // `touched` marks the nodes that this step changes, and `changed` the kinds of parts. Both
-        // limit what is checked again.
         self.state.touched = 0;
         self.update_budget(taken.step);
         self.update_faults(taken);
@@ -382,8 +400,9 @@ impl SimCluster {
     }
 
     fn update_budget(&mut self, step: ModelStep) {
-        // Refill the budgets, so that they never run out. Then spend one, so that the state equals
-        // that of a search.
+        // A state counts down the events that the bounds allow. Refill these budgets, so that they
+        // never run out. A counterexample is replayed with the steps of a search, which refills
+        // them and then spends one. Do the same here, so that both reach equal states.
         self.state.reset_budget(&self.model.settings.bounds);
         if let Some(limit) = step.spent_limit() {
             self.state.budget.spend(limit);
@@ -391,17 +410,21 @@ impl SimCluster {
     }
 
     fn update_faults(&mut self, taken: &mut TakenStep) {
-        match taken.step {
+        let has_changed = match taken.step {
+            // The node stops for good, which any property may depend on.
             ModelStep::Halt { node } => {
                 self.state.halted |= 1 << node.0;
                 self.state.touched = ALL_TOUCHED;
+                true
             }
-            // A crash or a break only changes this part of the state the first time.
-            ModelStep::Crash { .. } | ModelStep::Break { .. } if !self.state.had_faults => {}
-            _ => return,
+            // These faults only set `had_faults`, so only the first one changes anything here.
+            ModelStep::Crash { .. } | ModelStep::Break { .. } => !self.state.had_faults,
+            _ => false,
+        };
+        if has_changed {
+            self.state.had_faults = true;
+            taken.changed |= Parts::FAULTS;
         }
-        self.state.had_faults = true;
-        taken.changed |= Parts::FAULTS;
     }
 
     fn update_network(&mut self, step: ModelStep) {
@@ -434,8 +457,8 @@ impl SimCluster {
         let (is_written, broken) = self.stepper.observe(ghost.make_mut(), at, &self.effects);
 
         self.state.touched |= 1 << id.0 | if is_written { GHOST } else { 0 };
-        // `shows_other` is true if properties would see a different state machine.
-        taken.changed |= Parts::MACHINES.only_if(self.effects.shows_other)
+        // `changes_shown` is true if properties would see a different state machine.
+        taken.changed |= Parts::MACHINES.only_if(self.effects.changes_shown)
             | Parts::DISKS.only_if(self.effects.wrote)
             | Parts::CLOCKS.only_if(matches!(taken.step, ModelStep::Tick { .. }))
             | Parts::GHOST.only_if(is_written);
@@ -456,12 +479,12 @@ impl SimCluster {
         self.model.system.update_history(history, &events, None)
     }
 
-    /// Makes the rest of the run check some properties only now and then.
-    pub(super) fn lighten(&mut self) {
+    /// Makes the rest of the simulation check some costly properties only now and then.
+    pub(super) fn defer_costly_checks(&mut self) {
         self.judge.lighten(&self.model, self.has_long_history());
     }
 
-    /// Checks the properties that a light run has deferred, unless a property is violated already.
+    /// Checks the properties that were deferred, unless a property is violated already.
     pub(super) fn catch_up(&mut self) {
         if self.broken.is_none() && self.is_judged {
             self.broken = or_panic(|| self.judge.catch_up(&self.model, &mut self.state));
@@ -496,6 +519,19 @@ impl SimCluster {
             }
         }
         counts
+    }
+}
+
+/// The parts of a state that count as changed in every step.
+const MESSAGES_AND_BUDGETS: Parts = Parts::BEYOND_CORE;
+
+/// Returns the parts that count as changed, whatever the node does in this step.
+fn changed_anyway(step: ModelStep) -> Parts {
+    match step {
+        // A handler can pause for a nondeterministic choice, such as a vote. No property has seen
+        // what the step before the pause changed, so after the choice everything counts as changed.
+        ModelStep::Choose { .. } => Parts::ALL,
+        _ => MESSAGES_AND_BUDGETS,
     }
 }
 

@@ -1,11 +1,13 @@
-//! The state of a bounded cluster.
+//! One state of a cluster in a search or a simulation, and the methods by which properties read it.
 //!
 //! The state ([`AnyCluster`]) has the same type for every system and consists of a few handles
 //! ([`Shared`]) to components that millions of states share. A system reads it through the methods
 //! of [`Cluster`], with its own types.
 //!
-//! These methods call `record_read`, so a search learns which parts of a state the properties read.
-//! A *shortcut* is a way to skip steps or states that differ only in parts that no property reads.
+//! A search skips steps and states that differ only in parts that no property reads. To learn which
+//! parts those are, these methods call `record_read`.
+//!
+//! A *session* is an ordered connection between two nodes, like TCP. Only some systems have them.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -34,21 +36,24 @@ pub struct AnyCluster {
     pub(crate) history: Shared<AnyHistory>,
     /// The system's own record of past events, which its properties read.
     pub(crate) ghost: Shared<AnyValue>,
+    /// The number of events of each kind that the bounds still allow.
     pub(crate) budget: Budget,
-    /// True if a node crashed or stopped, or a session broke. Prefixes aside, this follows from the
-    /// budgets.
+    /// True if a node crashed or stopped, or a session broke. The budgets do not always show that,
+    /// because they are refilled after a prefix.
     pub(crate) had_faults: bool,
     /// A bit set of the nodes that stopped for good.
     pub(crate) halted: u32,
+    /// The violation that the last step caused, if any.
     pub(crate) broken: Option<Shared<Violation>>,
-    /// A number that varies the hashes from search to search, so that other states collide. All
-    /// states of a search have the same salt, so it is not compared.
+    /// A number that varies the hashes. If a collision hides a state, a search with another salt
+    /// finds it. All states of a search have the same salt, so it is not compared.
     pub(crate) salt: u64,
     /// A bit set of the nodes that the last action touched, with [`GHOST`] if the ghost changed, or
     /// [`ALL_TOUCHED`] if everything must be judged. Not part of the state: it only saves repeating
     /// earlier judgements.
     pub(crate) touched: u32,
-    /// Keeps the interned components alive, in a search with one thread. Not part of the state.
+    /// Keeps the cache with the shared components alive, in a search with one thread. Not part of
+    /// the state.
     pub(crate) tables: Option<Arc<dyn Send + Sync>>,
 }
 
@@ -75,8 +80,8 @@ impl AnyCluster {
 
     /// The remaining amount of a budget.
     pub fn left(&self, limit: Limit) -> u8 {
-        // If a bound is `any`, the search does not count what is spent. `COUNTS` records that a
-        // property needs the count.
+        // With `--crashes any` or `--duplicates any`, the search does not count those events.
+        // `COUNTS` records that a property needs the count, so that such a search can fail.
         record_read(Parts::BUDGETS | Parts::COUNTS.only_if(limit.may_be_any()));
         self.budget.left(limit)
     }
@@ -109,7 +114,8 @@ impl AnyCluster {
 
     /// Returns whether no client waits, and either all have been answered or there was a fault.
     ///
-    /// A search knows how its shortcuts affect this result, so calling it does not count as a read.
+    /// A search allows for this result itself when it skips steps, so calling it does not count as
+    /// a read.
     #[doc(hidden)] // for `Protocol`
     pub fn has_served_clients(&self) -> bool {
         let judge = || !self.is_awaited() && (self.had_faults || self.is_everything_answered());
@@ -158,15 +164,15 @@ impl AnyCluster {
         self.nodes().find(|id| self.node(*id).choice.cases > 0)
     }
 
-    /// Returns whether reliable links may lose this message, because its sender or its receiver has
-    /// ever crashed.
-    pub(crate) fn has_faulty_end(&self, envelope: &AnyEnvelope) -> bool {
+    /// Returns whether the message's sender or receiver has ever crashed, or has stopped for good.
+    /// Only then may reliable links lose it.
+    pub(crate) fn has_crashed_endpoint(&self, envelope: &AnyEnvelope) -> bool {
         let is_faulty = |node: &NodeId| self.node(*node).has_crashed || self.is_halted(*node);
         [envelope.from, envelope.to].iter().any(is_faulty)
     }
 
-    /// Returns whether a node may learn the state of a session. Sessions with a stopped peer never
-    /// come up.
+    /// Returns whether a node may learn that its session with `peer` is up, or is over. Sessions
+    /// with a stopped peer never come up.
     pub(crate) fn may_notify(&self, node: NodeId, peer: NodeId, up: bool) -> bool {
         let is_peer_gone = up && self.is_halted(peer);
         !self.is_halted(node) && !is_peer_gone
@@ -258,20 +264,22 @@ impl<S: ModelSystem> Cluster<S> {
         Cluster { state, system }
     }
 
-    /// A node's state machine, unless some of its outputs are still waiting for its disk.
+    /// A node's state machine, unless some of its outputs are still waiting for its disk. Nobody
+    /// has seen such a state, and a crash could undo it, so it may contradict the other nodes
+    /// without harm.
     pub fn shown(&self, node: NodeId) -> Option<&S::Machine> {
         record_read(Parts::MACHINES);
         self.node(node).typed().shown()
     }
 
     /// A node's state machine, even if its outputs are still waiting for its disk. Use it to ask
-    /// what may still happen, never to judge.
+    /// what may still happen. Invariants must use [`Cluster::shown`].
     pub fn believed(&self, node: NodeId) -> &S::Machine {
         record_read(Parts::MACHINES);
         self.node(node).typed().machine()
     }
 
-    /// The durable state of a node, without outstanding persists.
+    /// The durable state of a node, without the writes that have not completed.
     pub fn durable(&self, node: NodeId) -> &<S::Machine as Machine>::Durable {
         record_read(Parts::DISKS);
         self.node(node).typed::<S::Machine>().durable()
@@ -296,6 +304,8 @@ impl<S: ModelSystem> Cluster<S> {
 
     /// Every message in flight. Where links may duplicate messages, equal messages are listed once.
     pub fn messages(&self) -> impl Iterator<Item = &Envelope<S::Machine>> + '_ {
+        // With `--duplicates any`, a delivered message stays in flight. This list would then be
+        // wrong, so `COUNTS` makes such a search fail.
         record_read(Parts::MESSAGES | Parts::COUNTS);
         // Reliable links never duplicate a message, so each copy was really sent.
         let counts_copies = Assumptions::of::<S::Machine>().links.are_reliable();

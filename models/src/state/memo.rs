@@ -1,16 +1,25 @@
-//! The cache of a search: interns the components of states and remembers the results of steps.
+//! `StepCache`: the cache that all threads of a search share, so that each distinct value is stored
+//! once and each distinct step is computed once.
 //!
-//! Millions of steps consist of a few thousand different ones: the same node receives the same
-//! message in many clusters. A reaction depends only on the node. Its effect on the *ghost*, the
-//! system's own record of past events, depends only on the ghost and the reaction. Its effect on
-//! the clients' history depends only on the history and the answers. Each is computed once.
+//! Millions of states consist of a few thousand different nodes, messages and histories. These
+//! values are *interned*: each is stored once, and gets a number. Their types begin with `Any`,
+//! because they hide the types of the system.
 //!
-//! Keys are the numbers of interned components and thus exact. Keys are kept small, because there
-//! are tens of thousands, while a state takes a dozen bytes. A key may also be stored twice: in a
-//! shared table, and in a thread's cache in front of it. A [`FactCache`] keeps only recent results,
-//! by a hash of such numbers.
+//! Steps repeat too: the same node receives the same message in many states. A step has three
+//! parts, and each is cached by the numbers of the values that it depends on:
 //!
-//! A reported path is replayed without this cache.
+//! | result | depends only on |
+//! |---|---|
+//! | the *reaction*: the node's new state and its outputs | the node and its input |
+//! | the next *ghost*, the system's own record of past events | the ghost and the reaction |
+//! | the clients' next history | the history, the request and the reaction |
+//!
+//! These keys are exact. They are kept small, because there are tens of thousands, while a state
+//! takes a dozen bytes. A key may also be stored twice: in a shared table, and in a thread's cache
+//! in front of it. A [`FactCache`] keeps only recent results that are true or false, by a hash of
+//! such numbers.
+//!
+//! A counterexample is replayed without this cache before it is reported.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -33,17 +42,21 @@ use crate::state::shared::{Shared, SharedEntry};
 /// A node's reaction to one input.
 #[derive(Debug)]
 pub(crate) enum AnyReaction {
+    /// The node is unchanged, and has no outputs.
     NoOp,
     Effect {
+        /// The node after the step.
         node: Shared<AnyNode>,
+        /// True if that differs from the node before.
         changed: bool,
         /// True if durable state changed, even temporarily.
         wrote: bool,
-        /// Intermediate durable states, then the outputs, in order.
-        left: Box<[AnyOutput]>,
+        /// The outputs that leave the node, in order. If several disk writes completed, the list
+        /// begins with the states of the disk in between.
+        outputs: Box<[AnyOutput]>,
         /// True if the outputs include a response to a client.
         answers: bool,
-        /// True if the outputs include a violated rule.
+        /// True if the outputs include the violation of a *rule*, a property of a single step.
         breaks_rule: bool,
     },
     Panic(String),
@@ -83,8 +96,9 @@ impl ReactionKey {
         ReactionKey(u64::from(node.number()) << 32 | u64::from(event))
     }
 
-    /// Returns the key with its bits in another order. In [`DirectCache`], that places the
-    /// reactions of a node next to each other, because a state needs several of them.
+    /// Returns the key with its bits in another order, for a [`DirectCache`], which takes the slot
+    /// from the lowest bits. A state needs several reactions of one node. With 6 bits of the event
+    /// below the node, they fall into 64 neighbouring slots.
     fn by_node(self) -> u64 {
         let (node, event) = (self.0 >> 32, self.0 & u64::from(u32::MAX));
         // From the highest bit: the upper 26 bits of the event, the 32 bits of the node, and the
@@ -104,14 +118,14 @@ pub(crate) struct NextValue<T: 'static> {
 /// rare.
 pub(crate) type BoxedViolation = Option<Box<(usize, Shared<Violation>)>>;
 
-/// The number of bytes of interned values that count as one state against the search's limit on
-/// states. That limit thus also bounds the memory of a search with large states. With its
-/// allocations and remembered steps, a value takes about six times its content, so a million such
-/// states take about 200 MB.
+/// A limit on states does not bound the memory if the nodes are large. So the interned values are
+/// charged against that limit too, as one state for each 32 bytes. With its allocations and
+/// remembered steps, a value takes about six times its content, so a million such states take about
+/// 200 MB.
 const BYTES_PER_STATE: u64 = 32;
 
-/// The number of states' worth of interned values that a search gets for free. Most searches stay
-/// below it.
+/// The first interned values, as many as count for this number of states, are not charged. Most
+/// searches stay below it.
 const FREE_STATES: u64 = 150_000;
 
 /// The interned values and cached steps that all threads of a search share.
@@ -120,33 +134,36 @@ pub(crate) struct StepCache {
     pub(crate) envelopes: InternTable<AnyEnvelope>,
     pub(crate) histories: InternTable<AnyHistory>,
     pub(crate) ghosts: InternTable<AnyValue>,
-    /// The states' worth of interned values that are free, or that the search has been charged for.
-    states_paid: AtomicU64,
+    /// The interned values that were charged already or are free, as a number of states.
+    states_charged: AtomicU64,
     no_op: &'static SharedEntry<AnyReaction>,
     /// All reactions, by their numbers.
     numbered: Mutex<Vec<&'static SharedEntry<AnyReaction>>>,
-    /// True if the interned values are freed with this cache.
+    /// True if the interned values are freed with this cache. States point to them without counting
+    /// references, and the system's code could keep a state. So by default they are leaked.
     frees_values: AtomicBool,
-    /// True if each state holds a reference to this cache. With several threads it is false,
-    /// because they would contend for the reference count.
+    /// True if each state holds an `Arc` of this cache, which makes it safe to free the values.
+    /// With several threads it is false, because they would contend for the reference count.
     pub(crate) is_kept_by_states: bool,
     reactions: MemoTable<ReactionKey, &'static SharedEntry<AnyReaction>>,
     /// Each thread's most recent reactions, in front of `reactions`.
     recent: ThreadLocal<RefCell<DirectCache<&'static SharedEntry<AnyReaction>>>>,
-    /// For a node, the messages that are dead.
+    /// For a node, the messages that the system declares *dead*: they can never affect it again.
     pub(crate) dead_messages: FactCache,
     /// For a ghost, the reactions that neither change it nor break a property.
     pub(crate) idle_ghosts: FactCache,
     pub(crate) ghost_steps: MemoTable<GhostKey, NextValue<AnyValue>>,
     pub(crate) history_steps: MemoTable<HistoryKey, NextValue<AnyHistory>>,
-    /// For two nodes, the properties that hold.
-    pub(crate) pairs: FactCache,
+    /// For two nodes, the properties of pairs (`Check::Pair`) that hold for them.
+    pub(crate) valid_pairs: FactCache,
     /// For each kind of message, its name and whether any node ever reacted to it.
     handled: Mutex<BTreeMap<u64, (String, bool)>>,
 }
 
-/// A ghost, a reaction, and whether only one property is judged. Recovery searches share this cache
-/// and ignore what is observed, so they need separate entries.
+/// A ghost, a reaction, and whether only one property is judged.
+///
+/// The searches that decide a liveness property share this cache. They judge only that property, so
+/// their results lack all other violations, and the main search must not reuse them.
 type GhostKey = (u32, u32, bool);
 /// A history, the requested operation, a reaction, whether its answers are lost, and whether only
 /// one property is judged.
@@ -161,7 +178,7 @@ impl StepCache {
             envelopes: InternTable::new(salt),
             histories: InternTable::new(salt),
             ghosts: InternTable::new(salt),
-            states_paid: AtomicU64::new(FREE_STATES),
+            states_charged: AtomicU64::new(FREE_STATES),
             no_op,
             numbered: Mutex::new(vec![no_op]),
             frees_values: AtomicBool::new(false),
@@ -172,7 +189,7 @@ impl StepCache {
             idle_ghosts: FactCache::default(),
             ghost_steps: MemoTable::new(threads),
             history_steps: MemoTable::new(threads),
-            pairs: FactCache::default(),
+            valid_pairs: FactCache::default(),
             handled: Mutex::default(),
         }
     }
@@ -181,17 +198,19 @@ impl StepCache {
         self.nodes.bytes() + self.envelopes.bytes() + self.histories.bytes() + self.ghosts.bytes()
     }
 
-    /// Returns the number of states that the values interned since the last call count as, beyond
-    /// the free ones.
-    pub(crate) fn take_unpaid_states(&self) -> u64 {
+    /// Returns the number of states to charge for the values that were interned since the last
+    /// call.
+    pub(crate) fn take_uncharged_states(&self) -> u64 {
         let count = self.interned_bytes() / BYTES_PER_STATE;
         // Threads share the counter, so the usual case only reads it.
-        if count <= self.states_paid.load(Ordering::Relaxed) {
+        if count <= self.states_charged.load(Ordering::Relaxed) {
             return 0;
         }
-        count.saturating_sub(self.states_paid.fetch_max(count, Ordering::Relaxed))
+        count.saturating_sub(self.states_charged.fetch_max(count, Ordering::Relaxed))
     }
 
+    /// Makes the cache free its interned values when it is dropped, instead of leaking them.
+    ///
     /// # Safety
     ///
     /// No interned value may be read once this cache is dropped.

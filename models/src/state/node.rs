@@ -1,14 +1,16 @@
-//! A node of the model: a state machine, and the state that its host keeps for it (disk, waiting
-//! outputs, timers and clock).
+//! One node in a search or a simulation: a state machine, and the state that its host keeps for it
+//! (disk, waiting outputs, timers and clock).
 //!
-//! This module implements the host's contract (`tribunal_machine::machine`). A reaction to a
-//! [`Stimulus`] depends only on the node, so it can be computed once and cached.
+//! This module does for the state machine what a real server does (`tribunal_machine::machine`). It
+//! passes in a [`Stimulus`], such as a message or a crash, and handles the outputs. The
+//! [`Reaction`] depends only on the node, so a search can compute it once and cache it.
 //!
 //! A *persist* is a request to write records to disk. It is *outstanding* until they are durable.
 //!
 //! # Outputs behind a persist
 //!
-//! Outputs wait in one queue. [`Gate::Durable`] waits for all persists requested before it,
+//! A vote, for example, must not leave before it is on disk. So each output has a *gate*, and
+//! outputs are *held* in one queue. [`Gate::Durable`] waits for all persists requested before it,
 //! [`Gate::Now`] for none, and no output overtakes another. Timers are set and cancelled
 //! immediately.
 //!
@@ -16,14 +18,17 @@
 //!
 //! With [`Granularity::Atomic`], every persist completes immediately. With [`Granularity::Staged`],
 //! a persist completes by a separate action. That action may complete several of the oldest
-//! persists together, as a host writes several in one frame. The exception is a persist that meets
-//! all of these conditions:
+//! persists together, as a server writes several at once.
+//!
+//! That action multiplies the states, although often nobody could tell whether the node is still
+//! waiting. So the reduction `at_once` completes a persist in the step that requests it, if all of
+//! these conditions hold:
 //!
 //! 1. nothing else is outstanding and no output is waiting;
 //! 2. the persist is the first output of its step, timers aside;
 //! 3. at least one output of the step is gated behind it, none is `Now`, and none is an answer;
-//! 4. handling `Persisted` for it does no more than [`Machine::forget_outstanding`]: the same
-//!    machine, no output.
+//! 4. the state machine ignores the input `Persisted`, which reports the end of the persist. It may
+//!    only tick the persist off a list of its own ([`Machine::forget_outstanding`]).
 //!
 //! While such a persist is outstanding, nothing can leave the node, because later outputs queue
 //! behind the gated one. So a node that waits for its disk looks like one that received its next
@@ -32,8 +37,9 @@
 //! on their way, hence the last part of condition 3.
 //!
 //! Condition 4 must also hold after any later input, which one step cannot show. So a check uses
-//! this reduction only for a `Protocol` without an `on_saved` of its own, and for a system that
-//! [vouches for it](crate::ModelSystem::VOUCHES_FOR_REDUCTIONS). A simulation never does.
+//! this reduction only for a user's protocol that has no handler for `Persisted` (`on_saved`), and
+//! for a system that [vouches for it](crate::ModelSystem::VOUCHES_FOR_REDUCTIONS). A simulation
+//! never does.
 //!
 //! # What invariants may see
 //!
@@ -50,10 +56,11 @@
 //!
 //! # Free choices
 //!
-//! If a call of the state machine reaches a choice that has no answer yet, the call is undone and
-//! the node is *undecided*. The node's only next step picks one of the cases, and repeats the call.
-//! No other node moves meanwhile, and no property sees such a state. So the choice is part of one
-//! step, and each case is a branch of the search.
+//! A state machine may make a nondeterministic choice among a few *cases*, such as how to vote. If
+//! a call reaches a choice that has no answer yet, the call is undone and the node is *undecided*.
+//! The node's only next step picks one of the cases, and repeats the call. No other node moves
+//! meanwhile, and no property sees such a state. So the choice is part of one step, and each case
+//! is a branch of the search.
 //!
 //! # Encoding
 //!
@@ -133,6 +140,14 @@ pub(crate) enum Cause<M: Machine> {
     FolderLoss,
 }
 
+/// The state of the disk after a crash.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Disk {
+    Intact,
+    /// The data outside the journal is damaged.
+    Damaged,
+}
+
 /// An output that is held back until earlier persists are durable.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct GatedOutput<M: Machine> {
@@ -193,8 +208,8 @@ pub type TimerRequest<M> = (<M as Machine>::Timer, Option<Span>);
 pub struct Reaction<M: Machine> {
     /// The new node.
     pub node: Node<M>,
-    /// Intermediate durable states, oldest first, if several persists completed. The system's
-    /// observer sees them too, so that it misses no state of the disk.
+    /// Intermediate durable states, oldest first, if several persists completed.
+    /// [`crate::ModelSystem::observe`] sees them too, so that it misses no state of the disk.
     pub passed: Vec<Shared<M::Durable>>,
     /// The outputs that left, in order.
     pub left: Vec<Departure<M>>,
@@ -208,11 +223,13 @@ pub struct Reaction<M: Machine> {
 pub(crate) struct NodeEffects<M: Machine> {
     /// True if the durable state has changed.
     pub(crate) wrote: bool,
+    /// The states that the disk passed through.
     pub(crate) passed: Vec<Shared<M::Durable>>,
+    /// The outputs that left the node.
     pub(crate) left: Vec<Departure<M>>,
     pub(crate) timers: Vec<TimerRequest<M>>,
     /// The state machine before and after each call that changed it. A start has no state before.
-    /// Only recorded if rules about steps need it.
+    /// Only recorded if the system has properties of single steps, which compare the two.
     pub(crate) changes: Option<Vec<(Option<M>, M)>>,
 }
 
@@ -327,8 +344,9 @@ impl<M: Machine> Node<M> {
         self.held.retain(|held| !is_to(held));
     }
 
-    /// Brings each run of waiting messages that will leave in the same step into the order that
-    /// `form` asks for.
+    /// Sorts the waiting messages as `form` asks, so that nodes which differ only in their order
+    /// become one state. Only messages that leave in the same step change places. The network
+    /// cannot tell that order, so this is no overtaking.
     pub(crate) fn arrange_held(&mut self, form: HeldMessages) {
         // No output overtakes another, so each waits for at least as many persists as the output
         // before it.
@@ -405,7 +423,8 @@ impl<M: Machine> Node<M> {
             Stimulus::Input(input) => {
                 match &input {
                     Input::Timer(timer) => _ = self.timers.remove(timer),
-                    // A message leaves only in the session in which it was sent.
+                    // The connection to this peer has ended or begun. A waiting message was meant
+                    // for an earlier connection, and a server would not send it on a new one.
                     Input::Link { peer, .. } => self.forget_held(*peer),
                     _ => {}
                 }
@@ -414,8 +433,8 @@ impl<M: Machine> Node<M> {
             Stimulus::Complete(count) => {
                 NodeStepper::new(self, copy, host, effects).complete(count);
             }
-            Stimulus::Crash(kept) => self.crash(kept, false, host, effects),
-            Stimulus::Damage(kept) => self.crash(kept, true, host, effects),
+            Stimulus::Crash(kept) => self.crash(kept, Disk::Intact, host, effects),
+            Stimulus::Damage(kept) => self.crash(kept, Disk::Damaged, host, effects),
             Stimulus::Tick => self.clock.0 += 1,
         }
     }
@@ -444,15 +463,9 @@ impl<M: Machine> Node<M> {
         }
     }
 
-    /// Crashes and recovers the node. The oldest `kept` outstanding persists survive. With
-    /// `damages`, the disk is damaged before the recovery.
-    fn crash(
-        &mut self,
-        kept: usize,
-        damages: bool,
-        host: Host<'_, M>,
-        effects: &mut NodeEffects<M>,
-    ) {
+    /// Crashes and recovers the node. The oldest `kept` outstanding persists survive.
+    fn crash(&mut self, kept: usize, disk: Disk, host: Host<'_, M>, effects: &mut NodeEffects<M>) {
+        let damages = disk == Disk::Damaged;
         let (mut durable, mut passed) = (self.durable.clone(), Vec::new());
         apply_persists::<M>(&mut durable, &self.outstanding[..kept], &mut passed);
         if damages {
@@ -477,7 +490,7 @@ impl<M: Machine> Node<M> {
 
     fn lose_folder(&mut self, host: Host<'_, M>, effects: &mut NodeEffects<M>) {
         self.durable = M::Durable::default().into();
-        self.crash(0, false, host, effects);
+        self.crash(0, Disk::Intact, host, effects);
         effects.wrote = true;
     }
 
@@ -583,7 +596,7 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
     /// Passes an input to the state machine, and handles its outputs. `given` holds the answers to
     /// the call's first choices.
     fn step(&mut self, input: Input<M>, given: Vec<u8>) {
-        // An open choice undoes the call, and rules about steps compare the machine with its copy.
+        // The old state machine is needed to undo a call at an open choice, and for `changes`.
         let needs_copy = M::MAY_CHOOSE || self.effects.changes.is_some();
         let lent = self.copy.take();
         let own = (needs_copy && lent.is_none()).then(|| self.node.machine.clone());
@@ -592,8 +605,9 @@ impl<'a, M: Machine> NodeStepper<'a, M> {
 
         let (context, mut outputs) = (self.context(), Outputs::limited_to(OUTPUTS_MAX));
         let step = || self.node.machine.step(context, input, &mut outputs);
+        let ((), open) = with_choices::<M, _>(given, step);
         // The call reached an open choice: undo it, and leave the node undecided.
-        if let (((), Some(choice)), Some(before)) = (with_choices::<M, _>(given, step), before) {
+        if let (Some(choice), Some(before)) = (open, before) {
             let input = kept_input;
             self.node.machine = before.clone();
             self.node.undecided = Some(Box::new(UndecidedCall { input, choice }));

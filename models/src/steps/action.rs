@@ -1,8 +1,13 @@
-//! The actions that lead from one state of a simulated cluster to the next, such as a delivery or a
-//! crash, with their effects.
+//! The actions that lead from one state of a cluster to the next, such as a delivery or a crash.
+//! Searches and simulations use the same ones.
+//!
+//! A `ModelStep` says what happens. An `Action` adds the *reaction* of the node: its new state and
+//! its outputs. A `ReplayStep` is the form in which a counterexample keeps a step.
 //!
 //! A *persist* is a node's request to write records to its disk. A network is either a *bag* of
-//! unordered messages, or ordered *sessions* between nodes, like TCP connections.
+//! unordered messages, or has a queue, or *lane*, from each node to each other. The lanes may
+//! belong to *sessions*, which break and come up like TCP connections. A step names a message by
+//! its *slot*: its index in the bag, or the index of the lane that it heads.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,6 +29,7 @@ pub struct Action {
     pub(crate) step: ModelStep,
     /// The new state and the outputs of the node that handles the step, if a node does.
     pub(crate) reaction: Option<Shared<AnyReaction>>,
+    /// True if the step's responses do not reach their clients, who may then retry.
     pub(crate) answer_lost: bool,
     /// A description for the explorer, if it shows this action.
     pub(crate) label: Option<Arc<str>>,
@@ -36,6 +42,7 @@ pub(crate) enum ModelStep {
     Deliver { slot: u16, to: NodeId, copy: bool },
     /// A message is lost, or one of its copies.
     Lose { slot: u16 },
+    /// A timer expires, which counts against the bound `limit`.
     Expire {
         node: NodeId,
         timer: TimerName,
@@ -43,17 +50,22 @@ pub(crate) enum ModelStep {
     },
     /// The oldest `count` persists complete.
     Persist { node: NodeId, count: u8 },
+    /// A node crashes, and restarts in the same step.
     Crash {
         node: NodeId,
         /// The number of pending persists that survive the crash, oldest first.
         kept: u8,
         disk: DiskFate,
     },
+    /// A node receives a client's request.
     Request {
+        /// The index in the clients' list of operations.
         operation: u8,
         node: NodeId,
+        /// True for a retry.
         again: bool,
     },
+    /// A node receives an operator's request, such as for a compaction.
     Administer {
         node: NodeId,
         /// The index of the operation in the system's list of administrative operations.
@@ -207,23 +219,30 @@ impl ModelStep {
     }
 
     /// Returns whether this step is a request whose client learns nothing from `outputs`: they hold
-    /// only a refusal, or an answer that the client no longer needs. A first request that gets no
-    /// answer does not count, because its client waits from then on.
+    /// only a refusal, or an answer that the client no longer needs. If there is no output at all,
+    /// that is so only if the client already has its result. Otherwise it waits from then on, which
+    /// is a change.
     pub(crate) fn client_learns_nothing(&self, state: &AnyCluster, outputs: &[AnyOutput]) -> bool {
         let Self::Request { operation, .. } = *self else {
             return false;
         };
         let operation = usize::from(operation);
-        let is_late = state.ops()[operation].stage.result().is_some();
+        let has_result = state.ops()[operation].stage.result().is_some();
+        if outputs.is_empty() {
+            return has_result;
+        }
+
         let is_futile = |output: &AnyOutput| {
             let own = output.answer().filter(|it| it.operation == operation);
-            own.is_some_and(|answer| is_late || answer.refuses)
+            own.is_some_and(|answer| has_result || answer.refuses)
         };
-        (is_late || !outputs.is_empty()) && outputs.iter().all(is_futile)
+        outputs.iter().all(is_futile)
     }
 
-    /// Returns whether this step is a loss that also drops all later messages of its link. Only a
-    /// restart leaves a gap in an ordered link.
+    /// Returns whether this step is a loss that also drops all later messages of its lane.
+    ///
+    /// If the later messages arrived, the receiver would see a gap. On an ordered link, that can
+    /// only happen if one of the two nodes has restarted.
     pub(crate) fn loses_rest(&self, state: &AnyCluster) -> bool {
         let Self::Lose { slot } = *self else {
             return false;
@@ -279,9 +298,10 @@ impl ModelStep {
 pub(crate) struct NodeOutcome<'a> {
     pub(crate) id: NodeId,
     pub(crate) node: &'a Shared<AnyNode>,
+    /// True if the content of the disk has changed.
     pub(crate) wrote: bool,
-    /// The outputs that left the node, after any intermediate states of its disk.
-    pub(crate) left: &'a [AnyOutput],
+    /// See [`Action::outputs`].
+    pub(crate) outputs: &'a [AnyOutput],
 }
 
 impl Action {
@@ -308,7 +328,10 @@ impl Action {
 
     pub(crate) fn outcome(&self) -> Option<NodeOutcome<'_>> {
         let AnyReaction::Effect {
-            node, left, wrote, ..
+            node,
+            outputs,
+            wrote,
+            ..
         } = self.reaction.as_deref()?
         else {
             return None;
@@ -317,14 +340,14 @@ impl Action {
             id: self.node()?,
             node,
             wrote: *wrote,
-            left,
+            outputs,
         })
     }
 
-    /// The states that the disk passed through if several persists completed, then the outputs, in
-    /// order.
+    /// The outputs that left the node, in order. The system must also observe every state of the
+    /// disk. So if several persists completed, the list begins with the states in between.
     pub(crate) fn outputs(&self) -> &[AnyOutput] {
-        self.outcome().map_or(&[], |outcome| outcome.left)
+        self.outcome().map_or(&[], |outcome| outcome.outputs)
     }
 
     pub(crate) fn sent(&self) -> impl Iterator<Item = &Shared<AnyEnvelope>> {

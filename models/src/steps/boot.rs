@@ -1,4 +1,7 @@
-//! The first state of a model.
+//! Builds the state in which a search or a simulation begins: all nodes have just started.
+//!
+//! Some systems send their messages in *sessions*, which are connections like those of TCP. These
+//! are all up in the first state. A search explores the setup of a session only after a fault.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +15,8 @@ use crate::state::network::Network;
 use crate::steps::model::Settings;
 
 impl AnyCluster {
-    /// Starts every node, with all sessions up. The search explores the setup of sessions only
-    /// after breaks and crashes. `salt` varies the hashes of states.
+    /// Starts every node, and tells it that its sessions are up. `salt` varies the hashes of
+    /// states.
     pub(crate) fn boot(
         system: &dyn DynSystem,
         settings: &Settings,
@@ -43,12 +46,15 @@ impl AnyCluster {
             nodes.push(raw.node.expect("a node that starts is new"));
             add_outputs(raw.outputs, &sessions);
         }
+
         let index = |id: NodeId| usize::from(id.0) - 1;
         // Report each session to its node as up.
         for (id, peer) in network.pairs().filter(|_| has_sessions) {
-            // A node may wait in the middle of its start for the search to choose a case, such as a
-            // vote. Until then, the node takes no other input.
-            if nodes[index(id)].choice.cases > 0 {
+            // A node's start may make a nondeterministic choice, such as its vote. The node then
+            // takes no input until a step of the search has picked one of the cases. So leave the
+            // report to a later step too.
+            let waits_for_choice = nodes[index(id)].choice.cases > 0;
+            if waits_for_choice {
                 network.put_off_report(id, peer);
                 continue;
             }
@@ -63,10 +69,14 @@ impl AnyCluster {
         }
 
         // The reduction `dead` leaves out messages that can no longer affect their receiver.
-        let dead = settings.reductions.dead;
+        let drops_dead = settings.reductions.dead;
         let sent = sent.iter();
-        network.send_all(sent.filter(|it| !dead || !system.is_dead(it, &nodes[index(it.to)])));
-        let (ghost, broken) = system.observe_start(&nodes, &outputs);
+        network
+            .send_all(sent.filter(|it| !drops_dead || !system.is_dead(it, &nodes[index(it.to)])));
+
+        // The *ghost* is the system's record of past events. Recording the start may reveal a
+        // violation.
+        let (ghost, violation) = system.observe_start(&nodes, &outputs);
         let mut state = AnyCluster {
             nodes: nodes.into_iter().map(Into::into).collect(),
             network,
@@ -75,15 +85,16 @@ impl AnyCluster {
             budget: Budget::full(&settings.bounds),
             had_faults: false,
             halted: 0,
-            broken: broken.map(|(_, broken)| broken.into()),
+            broken: violation.map(|(_, violation)| violation.into()),
             salt,
             // No property was checked yet, so every part counts as changed.
             touched: ALL_TOUCHED,
-            // There are no interned values to keep alive yet.
+            // The state points into no cache yet.
             tables: None,
         };
 
-        // A node may already have broken a rule about steps while it started.
+        // A start may also violate a *rule*, a property of a single step. A rule may apply only in
+        // some states, so this can be tested only after the state is built.
         let mut rules = outputs.iter().filter_map(AnyOutput::broken_rule);
         if let Some(violation) = rules.find(|it| system.applies(it.property, &state)) {
             state.broken.get_or_insert(violation.clone().into());

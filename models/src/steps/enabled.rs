@@ -1,13 +1,20 @@
-//! Lists the actions that a state enables, for the search. Each `offer_*` function adds the actions
-//! of one kind, as far as the budgets and the shortcuts allow. A *budget* is what remains of a
-//! bound, such as the number of crashes. A *shortcut* skips steps that no property would notice.
+//! Lists the actions that a search can take in a state, and decides whether the cluster is stuck.
 //!
-//! The network is a *bag* if its messages are unordered. It is a *set* if they may also be
-//! duplicated without limit. `synchrony` is the system's assumption that messages arrive within
-//! some time, if it has one.
+//! Each `offer_*` function adds the actions of one kind. It leaves an action out for two reasons:
 //!
-//! The same pass notes the state's *prospects*: the ways in which it could still make progress.
-//! They decide whether the cluster is stuck.
+//! - The state has no *budget* for it. A budget is what remains of a bound, such as the number of
+//!   crashes. The bound is then marked as *hit*, so that the report can say that raising it would
+//!   lead to more states.
+//! - A *shortcut* skips it, because it changes nothing that a property could notice.
+//!
+//! The same pass notes the state's *prospects*: the ways in which it could still make progress. The
+//! cluster is *stuck* if it has work left, but no prospect that it can rely on (`is_stuck`). It
+//! then gets the pseudo-action `Stuck`, which violates the property No Stuck State.
+//!
+//! The network is a *bag* if its messages are unordered. With `--duplicates any`, it is a *set*,
+//! which keeps each message after its delivery. Other systems have *sessions*, which are like TCP
+//! connections. `synchrony` is the system's assumption that messages arrive within some time, if it
+//! has one. The clients' operations are a fixed list, the *plan*.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -18,7 +25,7 @@ use tribunal_machine::{ClockUse, NodeId};
 use crate::definition::bounds::Limit;
 use crate::erased::dyn_system::{AnyClientOp, AnyOutput};
 use crate::reductions::shortcuts::Shortcut;
-use crate::reductions::unlimited::NeedsNumbers;
+use crate::reductions::unlimited::NeedsFiniteBounds;
 use crate::state::clients::{OpProgress, Stage};
 use crate::state::cluster::AnyCluster;
 use crate::state::labels::{AnyEnvelope, SetTimer, TimerName};
@@ -52,7 +59,7 @@ struct Prospects {
 
 /// The actions that do not depend on the messages in flight.
 pub(crate) struct LocalActions {
-    /// The positions of these actions in the thread's store of actions.
+    /// The positions of these actions in the `store` of [`AnyModel::enabled_cached`].
     places: Range<usize>,
     prospects: Prospects,
 }
@@ -84,20 +91,22 @@ impl AnyModel {
         self.offer_stuck(state, offers);
     }
 
-    /// Lists the enabled actions like `list_enabled`, but reuses the [`LocalActions`] of a state
-    /// with the same core and budgets, which `known` looks up. The *core* is a state without its
-    /// network and its budgets. Requires [`AnyModel::can_cache_actions`]. New lists are appended to
-    /// `store`.
+    /// Lists the enabled actions like `list_enabled`, but computes only the deliveries for each
+    /// state. Requires [`AnyModel::can_cache_actions`].
+    ///
+    /// All states that differ only in their network have the same [`LocalActions`].
+    /// `get_or_compute` looks them up in the caller's cache. If they are missing, it calls its
+    /// argument, which computes them and appends them to `store`.
     pub(crate) fn enabled_cached<'a>(
         &self,
         state: &AnyCluster,
         actions: &mut Vec<Action>,
         store: &mut Vec<Action>,
-        known: impl FnOnce(&mut dyn FnMut() -> LocalActions) -> &'a LocalActions,
+        get_or_compute: impl FnOnce(&mut dyn FnMut() -> LocalActions) -> &'a LocalActions,
     ) {
         let mut offers = ActionSink::new(actions);
         self.offer_deliveries(state, &mut offers);
-        let local = known(&mut || {
+        let local = get_or_compute(&mut || {
             let first = store.len();
             let mut offers = ActionSink::new(store);
             self.offer_local(state, &mut offers);
@@ -118,13 +127,13 @@ impl AnyModel {
         self.offer_stuck(state, offers);
     }
 
-    /// Returns whether all actions except deliveries follow from the core and the budgets, so that
+    /// Returns whether all actions except deliveries are independent of the network, so that
     /// [`AnyModel::enabled_cached`] may reuse them.
     pub(crate) fn can_cache_actions(&self, state: &AnyCluster) -> bool {
         let is_bounded = self.settings.bounds.get(Limit::InFlight) > 0;
         let has_free_messages = state.network.is_bag() && self.synchrony.is_none() && !is_bounded;
-        // While the nodes are alike, only the timeouts of n1 are offered. That requires an empty
-        // network, so it does not follow from the core.
+        // Losses depend on the network, so a shortcut must skip them. `are_nodes_alike` restricts
+        // the timeouts, and depends on the network too.
         has_free_messages
             && self.uses(Shortcut::Losses)
             && !self.are_nodes_alike(state)
@@ -157,19 +166,25 @@ impl AnyModel {
     }
 
     /// Returns whether a state counts as stuck, given that its nodes take no step by themselves.
+    ///
+    /// The cluster is not stuck in these cases, which are tested in this order:
+    ///
+    /// 1. Some node would accept a request, and no client is blocked.
+    /// 2. The system says that no work is left, or the plan is empty and this is the first state.
+    /// 3. Some node would accept a request, although a client is blocked.
+    /// 4. A message would have an effect, and no client depends on that.
     fn is_stuck(&self, state: &AnyCluster, prospects: Prospects) -> bool {
         let is_awaited = state.is_awaited();
-        // True if a client waits, or if all nodes refuse one of the operations.
-        let lives_on_requests = is_awaited || prospects.has_refused_operation;
-        // An accepted request is progress, unless a client waits or an operation is refused
-        // everywhere.
-        if prospects.by_request && !lives_on_requests {
+        // A client waits for a response, or all nodes refuse its operation.
+        let is_client_blocked = is_awaited || prospects.has_refused_operation;
+        if prospects.by_request && !is_client_blocked {
             return false;
         }
 
         // If no client has planned an operation, the cluster may stay in its first state.
         let is_idle = || self.plan.is_empty() && *state == self.start;
-        // The search must take no shortcut that hides a part of the state that `may_end` reads.
+        // If `may_end` reads a part of the state that a shortcut affects, a skipped state could get
+        // another answer. `note_read` then ends the search, which restarts without that shortcut.
         let (may_end, read) = track_reads(|| self.system.may_end(state));
         self.note_read(read);
         if may_end || is_idle() {
@@ -177,22 +192,23 @@ impl AnyModel {
         }
 
         if prospects.by_request {
-            // Only a request can help. The cluster would be stuck if a refusal or a crash had used
-            // that request up earlier, so the result depends on the clients' history.
+            // Only that request saves the cluster. On another path, it may have been refused
+            // earlier, or lost in a crash, and the cluster would be stuck here. Shortcuts skip such
+            // paths, so turn them off by counting the clients' history as read.
             self.note_read(Parts::CLIENTS);
             return false;
         }
 
         // Any message may be lost, so no client may depend on its arrival.
         let has_clients = is_awaited || state.ops().iter().any(|it| it.stage == Stage::Planned);
-        let lives_on_messages = prospects.by_message && !has_clients;
+        let is_saved_by_message = prospects.by_message && !has_clients;
         // A set keeps delivered messages, so it cannot show whether a message is really left. The
-        // search then needs numbers as bounds, instead of `any`.
-        if lives_on_messages && self.is_set {
+        // search then fails, and asks for a number in place of `--duplicates any`.
+        if is_saved_by_message && self.is_network_set {
             self.stats
-                .mark_needs_numbers(NeedsNumbers::OnlyMessagesRemain);
+                .mark_needs_finite_bounds(NeedsFiniteBounds::OnlyMessagesRemain);
         }
-        !lives_on_messages
+        !is_saved_by_message
     }
 
     fn offer_deliveries(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
@@ -215,16 +231,16 @@ impl AnyModel {
             }
 
             let action = deliver(false);
-            let idle = action.is_no_op();
+            let is_ignored = action.is_no_op();
             // A message that cannot stay in flight forever must arrive.
             offers.prospects.by_itself |= !may_stay;
-            offers.prospects.by_message |= !idle;
-            if idle && may_stay && skips_ignored {
+            offers.prospects.by_message |= !is_ignored;
+            if is_ignored && may_stay && skips_ignored {
                 continue;
             }
 
             // If the network is a set, a message stays in flight after its delivery.
-            if self.is_set {
+            if self.is_network_set {
                 let step = ModelStep::Deliver {
                     slot,
                     to,
@@ -234,7 +250,8 @@ impl AnyModel {
                 continue;
             }
             self.offer(state, action, offers);
-            if is_lossy && !(idle && skips_ignored) && self.may_spend(state, Limit::Duplicates) {
+            let is_skipped = is_ignored && skips_ignored;
+            if is_lossy && !is_skipped && self.may_spend(state, Limit::Duplicates) {
                 self.offer(state, deliver(true), offers);
             }
         }
@@ -259,8 +276,8 @@ impl AnyModel {
                 continue;
             }
             let spent = state.budget.left(limit) == 0;
-            // With the budget spent, computing the action could only mark the limit or add a
-            // prospect. Both are done.
+            // With the budget spent, the action is not offered. Computing it could only mark the
+            // limit as hit, or add a prospect. Skip it if both have happened already.
             if spent && self.stats.is_hit(limit) && offers.prospects.by_itself {
                 continue;
             }
@@ -286,6 +303,7 @@ impl AnyModel {
             && state.network.is_empty()
             && state.halted == 0
             && state.nodes.iter().all(|node| *node == state.nodes[0])
+            // The ghost, the system's record of past events, may contain names too.
             && self.system.is_initial(&state.ghost)
             && self.system.is_symmetric()
             && *state.nodes[0] == *self.booted_node
@@ -294,14 +312,19 @@ impl AnyModel {
     fn offer_requests(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
         self.record_plan_limits(state);
         for (index, progress) in state.ops().iter().enumerate() {
-            let again = progress.stage != Stage::Planned;
-            if !self.may_request(state, index) || again && !self.may_spend(state, Limit::Retries) {
+            let is_retry = progress.stage != Stage::Planned;
+            if !self.may_request(state, index) {
+                continue;
+            }
+            if is_retry && !self.may_spend(state, Limit::Retries) {
                 continue;
             }
 
             let mut is_accepted = false;
             for node in state.running() {
-                let action = self.action(state, ModelStep::request(index, node, again));
+                let action = self.action(state, ModelStep::request(index, node, is_retry));
+                // The request changes nothing: the node refuses it at once, or repeats a known
+                // result.
                 let is_futile = action.is_futile_request(state);
                 is_accepted |= !is_futile;
                 if !(is_futile && self.uses(Shortcut::Refusals)) {
@@ -313,14 +336,14 @@ impl AnyModel {
         }
     }
 
-    /// Marks the limit on operations, or on reads, as reached once all those planned have been
-    /// invoked.
+    /// Marks the limit on writes, or on reads, as hit once all those in the plan have been invoked.
+    /// These two limits have no budget, and set the length of the plan instead.
     fn record_plan_limits(&self, state: &AnyCluster) {
         for (limit, reads) in [(Limit::Operations, false), (Limit::Reads, true)] {
-            let mut mine = state.ops().iter().zip(&*self.plan);
-            let waits =
+            let mut operations = state.ops().iter().zip(&*self.plan);
+            let is_uninvoked =
                 |(op, plan): (&OpProgress<_>, &AnyClientOp)| plan.read == reads && op.attempts == 0;
-            if !self.stats.is_hit(limit) && !mine.any(waits) {
+            if !self.stats.is_hit(limit) && !operations.any(is_uninvoked) {
                 self.stats.mark_hit(limit);
             }
         }
@@ -342,7 +365,7 @@ impl AnyModel {
     }
 
     /// Returns whether the client may start a new attempt after a definite refusal, even if it may
-    /// not retry an open operation. Only simulations and the explorer do that.
+    /// not retry an open operation. Only simulations and `tribunal explore` do that.
     pub(crate) fn may_renew(&self, state: &AnyCluster, index: usize) -> bool {
         let progress = &state.ops()[index];
         progress.stage == Stage::Failed
@@ -392,16 +415,17 @@ impl AnyModel {
     }
 
     fn offer_ticks(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
-        // A node notices time only when a timer or a request wakes it. Its clock may wait for a
-        // slower one.
-        let is_noticed = state.running().any(|id| !state.node(id).timers.is_empty());
+        // A node notices time only when a timer or a request wakes it. The timer may be on any
+        // node, because the bound on drift can make its clock wait for this one.
+        let has_timer = state.running().any(|id| !state.node(id).timers.is_empty());
         for node in state.running() {
             if !self.may_tick(state, node) {
                 continue;
             }
-            // A tick is progress if some timer may then expire. Without a timer, a tick cannot help
-            // a client that waits.
-            offers.prospects.by_itself |= is_noticed || !state.is_awaited();
+            // A tick is progress if some timer may then expire. It also is if no client waits,
+            // since a later request may see the new time. A client that waits already sends no such
+            // request.
+            offers.prospects.by_itself |= has_timer || !state.is_awaited();
             if self.may_spend(state, Limit::Ticks) {
                 let tick = self.action(state, ModelStep::Tick { node });
                 offers.actions.push(tick);
@@ -421,9 +445,9 @@ impl AnyModel {
 
         let drift = self.settings.bounds.drift.unwrap_or(drift);
         // Different clocks at the start do not count as drift.
-        let run = |node| state.clock(node).0 - self.system.clock_at_start(node).0;
-        let slowest = state.running().map(run).min();
-        let ahead = run(node) + 1 - slowest.unwrap_or_default();
+        let elapsed = |node| state.clock(node).0 - self.system.clock_at_start(node).0;
+        let slowest = state.running().map(elapsed).min();
+        let ahead = elapsed(node) + 1 - slowest.unwrap_or_default();
         ahead <= drift && !self.is_overdue(state, node)
     }
 
@@ -459,15 +483,17 @@ impl AnyModel {
         }
         // With sessions, even a crash that leaves the node unchanged breaks its sessions.
         let may_skip = self.uses(Shortcut::IdleCrashes) && state.network.is_bag();
-        // With `false`, the crashes leave the disks undamaged.
-        for action in self.crashes(state, false) {
-            if !(may_skip && action.is_no_op()) && self.may_spend(state, Limit::Crashes) {
+        let damages_disk = false;
+        for action in self.crashes(state, damages_disk) {
+            let is_skipped = may_skip && action.is_no_op();
+            if !is_skipped && self.may_spend(state, Limit::Crashes) {
                 self.offer(state, action, offers);
             }
         }
     }
 
-    /// The crashes of all running nodes, each with any number of its outstanding persists.
+    /// The crashes of all running nodes, each once for every number of its pending disk writes that
+    /// may survive.
     fn crashes(&self, state: &AnyCluster, damaged: bool) -> impl Iterator<Item = Action> {
         state.running().flat_map(move |node| {
             let kept = 0..=state.node(node).outstanding;
@@ -480,7 +506,11 @@ impl AnyModel {
         if !is_asked_for || !self.may_damage(state) || !self.may_spend(state, Limit::Damages) {
             return;
         }
-        for action in self.crashes(state, true).filter(|it| !it.is_no_op()) {
+        let damages_disk = true;
+        for action in self
+            .crashes(state, damages_disk)
+            .filter(|it| !it.is_no_op())
+        {
             self.offer(state, action, offers);
         }
     }
@@ -493,10 +523,12 @@ impl AnyModel {
     }
 
     fn offer_losses(&self, state: &AnyCluster, offers: &mut ActionSink<'_>) {
+        // A system that assumes a time of arrival also assumes that no message is lost.
         let lossless = self.synchrony.is_some();
         // With the shortcut, a message that is never delivered counts as lost. Explicit losses are
         // then needed only to make room in a full network.
-        if lossless || self.uses(Shortcut::Losses) && !offers.full {
+        let is_skipped = self.uses(Shortcut::Losses) && !offers.full;
+        if lossless || is_skipped {
             return;
         }
         for (slot, envelope) in state.network.deliverable() {
@@ -511,7 +543,8 @@ impl AnyModel {
         match self.links {
             Links::Lossy => !envelope.is_repeated_request,
             Links::Sessions => false,
-            Links::Reliable | Links::Ordered => state.has_faulty_end(envelope),
+            // These links guarantee delivery only between nodes that never crash.
+            Links::Reliable | Links::Ordered => state.has_crashed_endpoint(envelope),
         }
     }
 
@@ -551,8 +584,11 @@ impl AnyModel {
             action.step,
             ModelStep::Tell { .. } | ModelStep::Crash { .. }
         ) {
-            // The last argument matters only for the loss of a message.
-            action.step.apply_to(network.to_mut(), self.links, false);
+            // This flag matters only for the loss of a message.
+            let loses_rest = false;
+            action
+                .step
+                .apply_to(network.to_mut(), self.links, loses_rest);
         }
         // Repeated requests stay with their clients, so they take no room in the network.
         let takes_room =

@@ -1,11 +1,9 @@
-//! The bounded cluster of any system as a `stateright::Model`. Here, a *model* is thus a graph of
-//! states and actions, not the specification of a workload.
-//!
-//! The *ghost* is the system's own record of past events, which its properties read. A *recovery
-//! path* leads from a state to a good one without further faults.
+//! The bounded cluster of any system as a `stateright::Model`: the graph of states and actions that
+//! `tribunal check` searches.
 //!
 //! [`AnyModel`] is compiled once and calls the system through [`DynSystem`]. [`Model`] is a typed
-//! wrapper.
+//! wrapper. This file has the data of `AnyModel` and the ways to copy it. The rest is in
+//! these files:
 //!
 //! | file below `src/` | content |
 //! |---|---|
@@ -14,16 +12,17 @@
 //! | `steps/enabled.rs` | the actions that a state enables |
 //! | `steps/react.rs` | the reactions of nodes |
 //! | `steps/next_state.rs`, `state/delta.rs` | the successor state |
-//! | `steps/observe.rs` | updates of the ghost and of the clients' history |
+//! | `steps/observe.rs` | updates of the clients' history, and of the system's own record of past events |
 //! | `checking/judge.rs` | the judgement of a state |
-//! | `checking/recovery.rs` | the search for a recovery path |
+//! | `checking/recovery.rs` | liveness: the search for a path without faults to a good state |
 //! | `state/memo.rs` | the cache |
 //!
 //! stateright sees a single property. With several, it would replace the path to one violation by a
 //! longer path to another. The last state of the path shows which property is violated.
 //!
 //! A new model is plain: every state owns its components, and nothing is cached.
-//! [`Model::interning`] makes the model fast without changing its states.
+//! [`Model::interning`] stores each distinct node and message once, and caches steps. That makes
+//! the model fast without changing its states.
 
 use std::cell::{RefCell, RefMut};
 use std::fmt::Debug;
@@ -31,7 +30,7 @@ use std::hash::Hash;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use stateright::Property as Always;
+use stateright::Property;
 use thread_local::ThreadLocal;
 use tribunal_machine::assumptions::Links;
 use tribunal_machine::{ClockUse, NodeId};
@@ -78,8 +77,11 @@ pub(crate) struct AnyModel {
     /// True if the state machine may reach a choice whose every case the search tries
     /// ([`tribunal_machine::Machine::MAY_CHOOSE`]).
     pub(crate) may_choose: bool,
+    /// The fixed list of operations that the clients perform.
     pub(crate) plan: Arc<[AnyClientOp]>,
+    /// The requests that an operator may send, such as for a compaction.
     pub(crate) administration: Arc<[AnyAdminOp]>,
+    /// The system's assumption that messages arrive within some time, if it has one.
     pub(crate) synchrony: Option<Synchrony>,
     pub(crate) properties: Vec<AnyProperty>,
     pub(crate) goals: Vec<AnyGoal>,
@@ -89,35 +91,43 @@ pub(crate) struct AnyModel {
     pub(crate) booted_node: Shared<AnyNode>,
     /// The single property to check, or `None` for all.
     pub(crate) only: OnlyProperty,
-    /// True if actions carry a description, for the explorer.
+    /// True if actions carry a description, for stateright's explorer.
     pub(crate) labels: bool,
     pub(crate) stats: Arc<SearchStats>,
     /// The interned components and cached steps. `None` if every state owns its components.
     pub(crate) cache: Option<Arc<StepCache>>,
-    /// The cache of each thread, for searches that run in stateright's loop rather than in ours.
+    /// Each thread's recent verdicts and effects, for callers of the `stateright::Model` methods.
+    /// The depth-first engines bring their own.
     thread_caches: Arc<ThreadLocal<RefCell<ThreadCache>>>,
-    /// The recovery search of each property that needs one. Empty if no such property is checked.
+    /// For each property, its check if it is a liveness property. Empty if none is checked.
     pub(crate) recoveries: Vec<Option<Arc<RecoveryCheck>>>,
-    /// True if it counts as a violation when a dead message stays in the network and has an effect.
-    /// A message is *dead* if the system declares that it can no longer affect its receiver.
-    pub(crate) judges_dead: bool,
-    /// The parts of a state that properties are known to read. No *shortcut*, which skips steps or
-    /// states, may hide them.
+    /// True if a *dead* message that arrives and has an effect is a violation. A message is dead if
+    /// the system declares that it can no longer affect its receiver. This applies if the reduction
+    /// `dead` is off. If it is on, such messages never arrive, and `audit` verifies the declaration
+    /// instead.
+    pub(crate) checks_dead_messages: bool,
+    /// The parts of a state that properties are known to read. A *shortcut* is a reduction that
+    /// affects only some parts, and it is used only if none of them is in this set.
     pub(crate) read: Parts,
     /// True if the system promises that the reductions hide none of its bugs
     /// ([`ModelSystem::VOUCHES_FOR_REDUCTIONS`]).
     pub(crate) is_vouched_for: bool,
-    /// The arrangement of the messages that wait in a node. It is tied to the cache, which stores
-    /// nodes in this form.
-    pub(crate) held: HeldMessages,
-    // Only the main search of a check sets the remaining fields. Copies of the model reset them.
-    /// True if the network is a set ([`crate::reductions::unlimited`]).
-    pub(crate) is_set: bool,
+    /// The order in which a node *holds* the messages that wait for its disk. Sorting them merges
+    /// states. The cache stores nodes in this form, so it must not change while there is a cache.
+    pub(crate) held_form: HeldMessages,
+
+    // Only the main search of a check sets the remaining fields. `fresh_copy` resets them.
+    /// True if the network keeps one copy of each message, even after its delivery. That stands for
+    /// any number of duplicates ([`crate::reductions::unlimited`]).
+    pub(crate) is_network_set: bool,
     pub(crate) symmetry: Option<Arc<Symmetry>>,
+    /// Tests for interchangeable nodes once the search is large, so that it can restart with
+    /// symmetry.
     pub(crate) probe: Option<Arc<SymmetryProbe>>,
     /// Verifies that the messages that the search drops as dead would have had no effect.
     pub(crate) audit: Option<Arc<DeadAudit>>,
-    /// Records which features of a generated system occur together.
+    /// Records which events and settings, such as a crash and a read, occur together on one path. A
+    /// default check chooses further searches by that.
     pub(crate) meetings: Option<Arc<Meetings>>,
 }
 
@@ -152,14 +162,14 @@ impl AnyModel {
             cache: None,
             thread_caches: Arc::default(),
             recoveries: Vec::new(),
-            judges_dead: true,
-            // One shortcut lets an undelivered message represent a lost one. That is wrong for
-            // reliable links, which must deliver each message. Counting the messages as read turns
-            // the shortcut off.
+            checks_dead_messages: true,
+            // Reliable links must deliver each message. So they rule out the shortcut by which an
+            // undelivered message represents a lost one. That shortcut affects `MESSAGES`, so
+            // listing this part here turns it off.
             read: Parts::MESSAGES.only_if(links.are_reliable()),
             is_vouched_for: spec.vouches_for_reductions,
-            held: HeldMessages::AsSent,
-            is_set: false,
+            held_form: HeldMessages::AsSent,
+            is_network_set: false,
             symmetry: None,
             probe: None,
             audit: None,
@@ -180,7 +190,7 @@ impl AnyModel {
         let uncached = |it: &Option<Arc<RecoveryCheck>>| Some(Arc::new(it.as_ref()?.uncached()));
         let mut model = AnyModel {
             cache: None,
-            held: HeldMessages::AsSent,
+            held_form: HeldMessages::AsSent,
             recoveries: self.recoveries.iter().map(uncached).collect(),
             ..self.fresh_copy()
         };
@@ -221,7 +231,7 @@ impl AnyModel {
             labels: false,
             stats: Arc::default(),
             thread_caches: Arc::default(),
-            is_set: false,
+            is_network_set: false,
             symmetry: None,
             probe: None,
             audit: None,
@@ -255,6 +265,7 @@ impl AnyModel {
             return false;
         }
         let (is_beyond, read) = track_reads(|| self.system.is_beyond(&self.start, state));
+        // Restart the search if a shortcut could have changed that answer.
         self.note_read(read);
         if is_beyond {
             self.stats.mark_own_bound();
@@ -325,8 +336,8 @@ impl stateright::Model for AnyModel {
         }
         match self.thread_cache() {
             Some(mut cache) => {
-                // The core is the state without its network and its budgets. Actions and their
-                // effects, the deltas, are cached by core.
+                // The core is the state without its network and its remaining bounds. Actions and
+                // their effects, the deltas, are cached by core.
                 let core = StateHash::core(state);
                 self.cached_actions(&mut cache, state, core, actions);
                 self.prefetch_deltas(&cache, core, actions);
@@ -353,8 +364,11 @@ impl stateright::Model for AnyModel {
         Some(self.describe_changes(state, &action, &next).join("\n"))
     }
 
-    fn properties(&self) -> Vec<Always<Self>> {
-        vec![Always::always("every property holds", Self::visit)]
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![Property::always(
+            "every property holds",
+            Self::judge_and_count,
+        )]
     }
 }
 
@@ -413,8 +427,8 @@ impl<S: ModelSystem> stateright::Model for Model<S> {
         self.model.format_step(state, action)
     }
 
-    fn properties(&self) -> Vec<Always<Self>> {
-        let visit = |typed: &Self, state: &Cluster<S>| typed.model.visit(state);
-        vec![Always::always("every property holds", visit)]
+    fn properties(&self) -> Vec<Property<Self>> {
+        let judge_and_count = |typed: &Self, state: &Cluster<S>| typed.model.judge_and_count(state);
+        vec![Property::always("every property holds", judge_and_count)]
     }
 }

@@ -1,9 +1,17 @@
-//! Computes the successor of a state as two differences: one for the *core* of the state (see
-//! `state::delta`), and one for its network. The core is everything except the network and the
-//! budgets.
+//! Computes the state that follows an action in a search.
 //!
-//! A message is *dead* if the system declares that it can no longer affect its receiver. The
-//! reduction `dead` drops such messages, and the *audit* verifies those drops.
+//! The action already has the *reaction* of its node: the node's new state and its outputs. This
+//! file computes the rest, as two differences (`state::delta`):
+//!
+//! 1. `core_delta` has the faults, the clients' history, the messages to send, and any violation.
+//!    It depends only on the *core*: the state without its network and its remaining bounds. Many
+//!    states share a core, so the engine can cache this part.
+//! 2. `network_delta` has the messages that leave the network. It is computed for each state.
+//!
+//! A message is *dead* if the system declares that it can no longer affect its receiver. With the
+//! reduction `dead`, such messages are dropped. The *audit* records the drops, and verifies after
+//! the search that they were harmless. Without the reduction, they arrive, and any effect is a
+//! violation.
 
 use crate::checking::judge::{DEAD_MESSAGES, NO_PANIC, NO_STUCK_STATE};
 use crate::checking::panics::catch_panic;
@@ -21,8 +29,8 @@ use crate::steps::model::AnyModel;
 impl AnyModel {
     pub(crate) fn successor(&self, state: &AnyCluster, action: &Action) -> AnyCluster {
         let effect = self.core_delta(state, action);
-        let traffic = self.network_delta(state, action, &effect);
-        state.apply(action, &effect, traffic)
+        let delta = self.network_delta(state, action, &effect);
+        state.apply(action, &effect, delta)
     }
 
     /// Returns the effect of an action on the core of a state. The effect depends only on the core
@@ -39,15 +47,18 @@ impl AnyModel {
 
     fn fill_delta(&self, state: &AnyCluster, effect: &mut CoreDelta, action: &Action) {
         self.check_dead_message(state, effect, action);
+        // The audit will deliver each dropped message to all later states of its receiver, so it
+        // needs every step of a node.
         if let (Some(audit), Some(id), Some(reaction)) =
             (&self.audit, action.node(), &action.reaction)
         {
             audit.note_reaction((id, state.node(id)), reaction);
         }
-        // `meetings` records which features of a generated system occur together.
+        // A default check counts the kinds of steps in a search, to choose its further searches.
         if let Some(meetings) = &self.meetings {
             meetings.note_step(state, action);
         }
+
         // A crashed node restarts, and a halted node never does. A break ends the connection
         // between two nodes.
         match action.step {
@@ -68,21 +79,29 @@ impl AnyModel {
         if let Some(AnyReaction::Panic(panic)) = action.reaction.as_deref() {
             self.break_property(effect, Violation::new(NO_PANIC, panic.clone()));
         }
+
         if let Some(outcome) = action.outcome() {
             effect.sent = self.live_messages(state, effect.halted, &outcome);
         }
         // With unlimited duplicates, the network is a set, which holds one copy of each message.
-        if self.is_set {
+        if self.is_network_set {
             effect.merge_sent(action);
         }
+
         if action.breaks_rule() {
             self.check_rules(state, effect, action.outputs());
         }
+        // Update the clients' history, and the system's own record of past events.
         self.observe(state, effect, action);
     }
 
     /// Reports the first rule that a step from this state breaks, among those that apply there. A
-    /// *rule* is a property of a single step rather than of a state.
+    /// *rule* is a property of a single step, and may have a condition on the state before the
+    /// step.
+    ///
+    /// A search skips states that differ only in parts that no property reads. `note_read` reports
+    /// the parts that matter here. If the search has skipped such states, it restarts and visits
+    /// them.
     fn check_rules(&self, state: &AnyCluster, effect: &mut CoreDelta, outputs: &[AnyOutput]) {
         for violation in outputs.iter().filter_map(AnyOutput::broken_rule) {
             let (applies, read) = track_reads(|| self.system.applies(violation.property, state));
@@ -90,8 +109,9 @@ impl AnyModel {
             if applies {
                 self.break_property(effect, violation.clone());
             } else {
-                // The rule may apply to the same step if the node is still waiting for its disk.
-                // Noting this read keeps the search from skipping such states.
+                // The rule does not apply here. But it might in a skipped state, in which a node
+                // still waits for its disk and the condition sees something else. Those states
+                // differ in `MACHINES`, so report that part as read.
                 self.note_read(Parts::MACHINES);
             }
         }
@@ -104,7 +124,8 @@ impl AnyModel {
         };
         let message = state.network.at(slot);
         // With the reduction, dead messages are dropped before they can arrive.
-        let is_checked = self.judges_dead && !self.settings.reductions.dead && !action.is_no_op();
+        let is_checked =
+            self.checks_dead_messages && !self.settings.reductions.dead && !action.is_no_op();
         if is_checked && self.system.is_dead(message, state.node(to)) {
             self.break_property(effect, self.dead_message_violation(message));
         }
@@ -132,23 +153,26 @@ impl AnyModel {
             };
             !self.settings.reductions.dead || !self.is_dead(envelope, node)
         };
-        // `left` holds the outputs that left the node.
-        let all = || outcome.left.iter().filter_map(AnyOutput::envelope);
+        let all = || outcome.outputs.iter().filter_map(AnyOutput::envelope);
         let are_all_alive = all().all(|envelope| lives(&envelope));
         (!are_all_alive).then(|| all().filter(lives).cloned().collect())
     }
 
+    /// Returns the effect of an action on the network.
+    ///
+    /// For up to 64 unordered messages, that is `Removed`: a bit set of the messages that leave.
+    /// The sent messages are added later. Any other network is `Replaced` by an edited copy.
     pub(crate) fn network_delta(
         &self,
         state: &AnyCluster,
         action: &Action,
         effect: &CoreDelta,
     ) -> NetworkDelta {
-        let mut traffic = NetworkDelta::unchanged(&state.network);
-        // A `Replaced` network is edited directly. Otherwise, the removed slots are recorded as
-        // bits.
-        match (&mut traffic, action.step) {
+        let mut delta = NetworkDelta::unchanged(&state.network);
+        match (&mut delta, action.step) {
+            // `apply_to` handles every kind of step. The other arms do the same for the bit set.
             (NetworkDelta::Replaced(network), step) => {
+                // On an ordered link, a loss may take all later messages with it.
                 step.apply_to(network, self.links, step.loses_rest(state))
             }
             // The message is duplicated, so it stays in flight.
@@ -158,29 +182,31 @@ impl AnyModel {
                 ModelStep::Deliver { slot, .. } | ModelStep::Lose { slot },
             ) => *gone |= 1 << slot,
             (_, ModelStep::Halt { node }) => {
-                traffic.remove_if(&state.network, |envelope| envelope.to == node);
+                delta.remove_if(&state.network, |envelope| envelope.to == node);
             }
             _ => {}
         }
+
         if let Some(outcome) = action.outcome()
             && self.settings.reductions.dead
         {
-            // A step without a write can make messages dead too, as when a candidate becomes
-            // leader.
-            traffic.remove_if(&state.network, |envelope| {
+            // Drop the messages that the node's new state makes dead. Even a step without a disk
+            // write can do that, as when a candidate becomes leader and needs no more votes.
+            delta.remove_if(&state.network, |envelope| {
                 envelope.to == outcome.id && self.is_dead(envelope, outcome.node)
             });
         }
         // Remove the messages that the step sends again, so that the set keeps one copy of each.
-        if self.is_set {
-            traffic.make_room(&state.network, action, effect);
+        if self.is_network_set {
+            delta.remove_resent(&state.network, action, effect);
         }
-        if let NetworkDelta::Replaced(network) = &mut traffic {
+        if let NetworkDelta::Replaced(network) = &mut delta {
             network.send_all(effect.sent(action));
         }
-        traffic
+        delta
     }
 
+    /// Returns whether the message is dead at this receiver, from the cache if possible.
     pub(crate) fn is_dead(
         &self,
         envelope: &Shared<AnyEnvelope>,
@@ -188,8 +214,9 @@ impl AnyModel {
     ) -> bool {
         let ask = || {
             let is_dead = self.ask_if_dead(envelope, receiver);
+            // Symmetry requires the same answer with the nodes renamed.
             if let Some(symmetry) = &self.symmetry {
-                symmetry.compare_death(envelope, receiver, is_dead);
+                symmetry.compare_deadness(envelope, receiver, is_dead);
             }
             is_dead
         };
@@ -197,9 +224,10 @@ impl AnyModel {
             return ask();
         };
 
-        // Other searches share this cache: those for a fault-free path to a good state, and those
-        // for the same state with renamed nodes. Their results have other keys, so that they do not
-        // hide a drop from the audit or from the symmetry check.
+        // A cached answer skips `ask`, and so skips the audit and the comparison for symmetry.
+        // Copies of the model that lack those two share this cache, for example to check a liveness
+        // property. An answer that they have cached must not be reused here, so the key tells them
+        // apart.
         let subject = (
             receiver.number(),
             self.audit.is_some(),
@@ -208,6 +236,7 @@ impl AnyModel {
         cache.dead_messages.get(subject, envelope.number(), ask)
     }
 
+    /// Asks the system whether the message is dead, and reports a drop to the audit.
     pub(crate) fn ask_if_dead(
         &self,
         envelope: &Shared<AnyEnvelope>,
@@ -222,7 +251,7 @@ impl AnyModel {
 
     /// Records a violation, unless the step already has one. Only the first violation is reported.
     pub(crate) fn break_property(&self, effect: &mut CoreDelta, broken: Violation) {
-        if effect.broken.is_none() && self.may_break(broken.property) {
+        if effect.broken.is_none() && self.checks_property(broken.property) {
             effect.broken = Some(broken.into());
         }
     }

@@ -1,5 +1,10 @@
-//! Updates the ghost and the clients' history after an action. The *ghost* is extra state that only
-//! properties use, to remember facts about the past.
+//! Updates the ghost and the clients' history after an action of a search, and reports any
+//! violation that they show. The *ghost* is extra state that only properties use, to remember facts
+//! about the past.
+//!
+//! Both updates depend only on the old value and on the node's *reaction*: its new state and its
+//! outputs. The search's cache gives each distinct value and each reaction a `number`, and stores
+//! the updates by these numbers.
 
 use crate::erased::dyn_system::{AnyOutput, ClientEvents, FirstViolation};
 use crate::erased::opaque::AnyValue;
@@ -28,9 +33,10 @@ impl AnyModel {
         }
     }
 
+    /// Returns the ghost after the action. `None` means that it is unchanged, and has found no
+    /// violation.
     fn next_ghost(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyValue>> {
-        // The outcome is the content of the reaction: the node's new state and its outputs. The
-        // reaction itself only serves as a key of the cache.
+        // `outcome` is the content of the reaction.
         let (reaction, outcome) = (action.reaction.as_ref()?, action.outcome()?);
         let compute = || {
             let is_crash = matches!(action.step, ModelStep::Crash { .. });
@@ -48,22 +54,28 @@ impl AnyModel {
             return Some(compute());
         };
 
-        // Most reactions leave the ghost unchanged. A much smaller table records that fact.
         let (ghost, reaction) = (state.ghost.number(), reaction.number());
         // `only` names a single property to check. Such a search ignores other violations, so it
         // needs its own entries in the cache.
-        let alone = self.only.is_some();
-        let key = (ghost, reaction, alone);
-        let is_idle = cache.idle_ghosts.get((ghost, alone), reaction, || {
-            let next = cache.ghost_steps.get(key, compute);
-            next.now.same(&state.ghost) && next.broken.is_none()
-        });
+        let checks_one_property = self.only.is_some();
+        let key = (ghost, reaction, checks_one_property);
+
+        // The cache has two levels. `ghost_steps` has the full result. Most reactions are *idle*,
+        // and leave the ghost unchanged. `idle_ghosts` remembers that in one bit, which is much
+        // faster to look up. So only the other reactions need `ghost_steps` again.
+        let is_idle = cache
+            .idle_ghosts
+            .get((ghost, checks_one_property), reaction, || {
+                let next = cache.ghost_steps.get(key, compute);
+                next.now.same(&state.ghost) && next.broken.is_none()
+            });
         if is_idle {
             return None;
         }
         Some(cache.ghost_steps.get(key, compute))
     }
 
+    /// Returns the history after the action, or `None` if no client is involved.
     fn next_history(&self, state: &AnyCluster, action: &Action) -> Option<NextValue<AnyHistory>> {
         let events = client_events(state, action.step, action.outputs(), action.answer_lost)?;
         let request = events.request.map(|operation| operation as u8);
@@ -81,8 +93,14 @@ impl AnyModel {
         Some(match (&self.cache, reaction) {
             (Some(cache), Some(reaction)) => {
                 let (history, reaction) = (state.history.number(), reaction.number());
-                let alone = self.only.is_some();
-                let key = (history, request, reaction, action.answer_lost, alone);
+                let checks_one_property = self.only.is_some();
+                let key = (
+                    history,
+                    request,
+                    reaction,
+                    action.answer_lost,
+                    checks_one_property,
+                );
                 cache.history_steps.get(key, compute)
             }
             _ => compute(),
@@ -119,13 +137,17 @@ pub(crate) fn client_events<'a>(
     })
 }
 
-/// Returns the violation of the earlier event. For the same event, the ghost's violation wins.
+/// Returns the violation that happened first within one step. Each comes with its position: 0 for
+/// the change of the node itself, and n for its nth output. For the same position, the ghost's
+/// wins.
 pub(crate) fn earlier_violation<V>(
     of_ghost: Option<(usize, V)>,
     of_history: Option<(usize, V)>,
 ) -> Option<V> {
     match (of_ghost, of_history) {
-        (Some(ghost), Some(history)) if history.0 < ghost.0 => Some(history.1),
+        (Some((in_ghost, _)), Some((in_history, violation))) if in_history < in_ghost => {
+            Some(violation)
+        }
         (ghost, history) => ghost.or(history).map(|(_, violation)| violation),
     }
 }

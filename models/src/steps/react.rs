@@ -1,5 +1,7 @@
-//! Computes a node's *reaction* to a step: its new state and its outputs. The reaction is cached if
-//! the simulated cluster (`AnyModel`) has a cache.
+//! Computes a node's *reaction* to a step of a search: its new state and its outputs.
+//!
+//! The same node gets the same input in many states. So if the model has a cache, each reaction is
+//! computed once, and equal nodes and messages are stored once (*interned*).
 
 use tribunal_machine::NodeId;
 
@@ -13,7 +15,8 @@ use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep};
 use crate::steps::model::AnyModel;
 
-/// The maximum number of requests for one operation that can be told apart.
+/// The maximum number of requests for one operation. The id of a request is its operation times
+/// this number, plus its attempt (`erased/typed/react.rs`), so a further attempt would collide.
 pub(crate) const ATTEMPTS_MAX: u8 = 64;
 
 /// The cost of running a handler, in states. It takes about as long as visiting this many states
@@ -28,6 +31,7 @@ impl AnyModel {
             let at = (id, state.node(id));
             match &self.symmetry {
                 None => self.react(at, input),
+                // Symmetry is verified: the renamed node must react alike to the renamed input.
                 Some(symmetry) => symmetry.compared_reaction(at, input, || self.react(at, input)),
             }
         };
@@ -39,8 +43,11 @@ impl AnyModel {
         (id, node): (NodeId, &Shared<AnyNode>),
         input: AnyInput<'_>,
     ) -> Shared<AnyReaction> {
-        // The changes of timers are dropped. Only simulations that keep time need them.
-        let compute = || self.react_uncached(id, node, input).0;
+        let compute = || {
+            // A search has no time, so the durations of the timers do not matter.
+            let (reaction, _timer_changes) = self.react_uncached(id, node, input);
+            reaction
+        };
         let Some(cache) = &self.cache else {
             return compute().into();
         };
@@ -72,12 +79,15 @@ impl AnyModel {
             Ok(raw) => raw,
             Err(panic) => return (AnyReaction::Panic(panic), Vec::new()),
         };
-        // `held` counts the outputs that wait for the node's disk. If there are several, arrange
-        // them in their canonical order. That may undo the only change to the node.
-        if self.held != HeldMessages::AsSent
+
+        // A node *holds* outputs until its disk write completes. Messages that will leave in one
+        // step may be sorted, because the network cannot tell their order. That merges states, and
+        // may even undo the only change to the node.
+        if self.held_form != HeldMessages::AsSent
             && let Some(new) = raw.node.as_ref().filter(|it| it.held > 1)
         {
-            raw.node = Some(self.system.arrange_held(new, self.held)).filter(|it| *it != **node);
+            raw.node =
+                Some(self.system.arrange_held(new, self.held_form)).filter(|it| *it != **node);
         }
         // End a search with unlimited bounds if pending writes pile up.
         if let Some(new) = &raw.node {
@@ -86,22 +96,22 @@ impl AnyModel {
         if raw.node.is_none() && raw.outputs.is_empty() {
             return (AnyReaction::NoOp, raw.timers);
         }
+
         let intern = |output| match (output, &self.cache) {
             (AnyOutput::Send(sent), Some(cache)) => {
                 AnyOutput::Send(cache.envelopes.intern((*sent).clone()))
             }
             (output, _) => output,
         };
-        // The outputs that left the node.
-        let left: Box<[_]> = raw.outputs.into_iter().map(intern).collect();
+        let outputs: Box<[_]> = raw.outputs.into_iter().map(intern).collect();
         let new = raw.node.map(|new| self.intern(|it| &it.nodes, new));
         let reaction = AnyReaction::Effect {
             wrote: raw.wrote,
             changed: new.is_some(),
             node: new.unwrap_or_else(|| node.clone()),
-            answers: left.iter().any(|left| matches!(left, AnyOutput::Answer(_))),
-            breaks_rule: left.iter().any(|left| left.broken_rule().is_some()),
-            left,
+            answers: outputs.iter().any(|it| matches!(it, AnyOutput::Answer(_))),
+            breaks_rule: outputs.iter().any(|it| it.broken_rule().is_some()),
+            outputs,
         };
         (reaction, raw.timers)
     }

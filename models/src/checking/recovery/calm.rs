@@ -1,10 +1,20 @@
-//! Looks for a *recovery*: a path without faults to a state that a liveness property demands, such
-//! as one with a leader. This search tries only the *calm* paths, on which all messages arrive and
-//! all writes complete before each timeout or request.
+//! Looks quickly for a *recovery*: a path without faults to a state that a liveness property
+//! demands, such as one with a leader. A check needs one from every state that it visits.
 //!
-//! Messages arrive and persists complete in one fixed order, so only the *triggers* (timeouts and
-//! requests) branch. Paths with fewer triggers come first. Nearly every state recovers on such a
-//! path, at a tiny part of the cost of trying all orders. Finding no calm path proves nothing.
+//! This search tries only the *calm* paths. On them, the cluster *comes to rest* before each
+//! timeout or request: all disk writes complete, and all messages arrive, in one fixed order. So
+//! only the *triggers* branch, which are mainly the timeouts and the requests:
+//!
+//! ```text
+//! start ... at rest --+-- n1's heartbeat timeout ... at rest --+-- ...
+//!                     +-- n2's election timeout ... n2 leads
+//! ```
+//!
+//! Paths with fewer triggers come first. Nearly every state recovers on such a path, at a tiny part
+//! of the cost of trying all orders. Finding no calm path proves nothing.
+//!
+//! All searches for one property share `RecoveryCheck::known`, which says for the hash of a state
+//! whether it can recover.
 
 use std::collections::VecDeque;
 
@@ -24,9 +34,9 @@ const STATES_MAX: usize = 30_000;
 /// The number of states within which nearly all searches end.
 const USUAL_STATES_MAX: usize = 300;
 
-/// The limit on the states of the separate search without clients, which is run *aside* from the
-/// main one. The limit is small, since a system may need its clients.
-const STATES_ASIDE_MAX: usize = STATES_MAX / 10;
+/// The limit on the states of the separate search without clients. It is small, since a system may
+/// need its clients to recover.
+const STATES_WITHOUT_CLIENTS_MAX: usize = STATES_MAX / 10;
 
 /// The number of steps after which a cluster is treated as at rest, because its messages may
 /// circulate forever. An election of nine nodes takes a few hundred.
@@ -42,8 +52,7 @@ pub(super) struct CalmSearch<'a> {
     resting: VecDeque<(AnyCluster, usize)>,
     /// True if clients send requests on these paths.
     has_clients: bool,
-    /// The number of states that the search without clients visited.
-    states_aside: u64,
+    states_without_clients: u64,
 }
 
 impl<'a> CalmSearch<'a> {
@@ -54,12 +63,12 @@ impl<'a> CalmSearch<'a> {
             trail: Vec::new(),
             resting: VecDeque::new(),
             has_clients: true,
-            states_aside: 0,
+            states_without_clients: 0,
         }
     }
 
     pub(super) fn state_count(&self) -> u64 {
-        self.trail.len() as u64 + self.states_aside
+        self.trail.len() as u64 + self.states_without_clients
     }
 
     pub(super) fn finds_path(&mut self, start: AnyCluster, is_stopped: &dyn Fn() -> bool) -> bool {
@@ -83,13 +92,13 @@ impl<'a> CalmSearch<'a> {
             return false;
         }
 
-        let mut aside = CalmSearch {
+        let mut without_clients = CalmSearch {
             has_clients: false,
             ..CalmSearch::new(self.check)
         };
-        let has_path =
-            aside.come_to_rest(start, None) || aside.branch(STATES_ASIDE_MAX, is_stopped);
-        self.states_aside = aside.state_count();
+        let has_path = without_clients.come_to_rest(start, None)
+            || without_clients.branch(STATES_WITHOUT_CLIENTS_MAX, is_stopped);
+        self.states_without_clients = without_clients.state_count();
         has_path
     }
 
@@ -106,10 +115,12 @@ impl<'a> CalmSearch<'a> {
                 }
             }
 
-            // A lease may need a long wait, and a deadline a short one. Clocks tick in turn, so the
-            // short wait is one tick for each node.
-            let granted = model.settings.bounds.get(Limit::Ticks);
-            for ticks in [granted, granted.min(state.size() as u8)] {
+            // The passing of time is a trigger too. A node may have to outwait a lease, which takes
+            // many ticks. Or it may have to act before a deadline, which so many ticks would pass.
+            // So try both all ticks that the property allows, and at most one for each node.
+            let long_wait = model.settings.bounds.get(Limit::Ticks);
+            let short_wait = long_wait.min(state.size() as u8);
+            for ticks in [long_wait, short_wait] {
                 if ticks > 0 && self.come_to_rest(self.after_ticks(&state, ticks), Some(place)) {
                     return true;
                 }
@@ -118,13 +129,15 @@ impl<'a> CalmSearch<'a> {
         false
     }
 
-    /// Takes the steps that need no trigger. Returns whether they lead to a recovery.
+    /// Takes the steps that need no trigger. Returns whether they lead to a recovery. `before` is
+    /// the index of the previous state in `trail`.
     fn come_to_rest(&mut self, mut state: AnyCluster, mut before: Option<usize>) -> bool {
         let RecoveryCheck { model, known, .. } = self.check;
         for steps in 1.. {
-            // Refill the budgets, because a recovery may take any number of granted events. The
-            // state then has the same hash as the start of a query from it, so the two share their
-            // results.
+            // A state counts down how many timeouts and other events are left. Refill these
+            // budgets, because a calm path may repeat any event that the property allows. A search
+            // from this state would also begin with full budgets, so both have the same hash in
+            // `known`.
             state.reset_budget(&model.settings.bounds);
             let hash = state_hash(&state);
             if state.broken.is_some() || !self.seen.insert(hash) {
@@ -191,8 +204,14 @@ impl<'a> CalmSearch<'a> {
     }
 }
 
-/// Returns the first pending persist, delivery or session report. Returns `None` while a node has a
-/// free choice to make, because a choice branches like a timeout.
+/// Returns the next step that needs no trigger, in this order:
+///
+/// 1. a node's pending disk writes complete (`Persist`);
+/// 2. a message arrives (`Deliver`);
+/// 3. a node learns that a connection is up or down (`Tell`).
+///
+/// Returns `None` if the cluster is at rest. Also returns `None` while a handler waits for a
+/// nondeterministic choice, because its cases branch like triggers.
 fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
     if model.undecided_node(state).is_some() {
         return None;
@@ -203,6 +222,7 @@ fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
             return Some(ModelStep::Persist { node, count });
         }
     }
+    // Skip the messages that stand for a duplicate of a client's request, since that is a fault.
     let mut deliverable = state.network.deliverable();
     if let Some((slot, envelope)) = deliverable.find(|(_, it)| !it.is_repeated_request) {
         return Some(ModelStep::Deliver {
@@ -211,7 +231,7 @@ fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
             copy: false,
         });
     }
-    // Only a network with sessions has link events to report.
+    // A *bag* of unordered messages has no connections.
     if state.network.is_bag() {
         return None;
     }
@@ -221,7 +241,8 @@ fn next_step(model: &AnyModel, state: &AnyCluster) -> Option<ModelStep> {
     Some(ModelStep::Tell { node, peer, up })
 }
 
-/// The state after all steps that need no trigger. Each free choice takes its first case.
+/// The state after all steps that need no trigger. Each nondeterministic choice takes its first
+/// case.
 pub(super) fn at_rest(model: &AnyModel, mut state: AnyCluster) -> AnyCluster {
     for _ in 0..STEPS_TO_REST_MAX {
         let choice = (model.undecided_node(&state)).map(|node| ModelStep::Choose { node, case: 0 });

@@ -1,8 +1,16 @@
-//! Evaluates a system's properties, goals and conditions on type-erased states.
+//! Lets searches and simulations evaluate a system's properties and goals without knowing its
+//! types.
 //!
-//! A property may have a *condition*, and then applies only in states that meet it. A *recovery*
-//! property demands a path without faults from some states to a target. A property of the *final
-//! state* must hold once faults and requests have stopped; its function is in `end_checks`.
+//! Most methods only give the state its type back, and call the method of `ModelSystem` that has
+//! the same name and the documentation. The others add three things:
+//!
+//! - A property may have a *condition*, and then holds in all states that do not meet it.
+//! - A handler may pause in the middle of a step for a nondeterministic choice, of which a search
+//!   tries every case. Such a state is *undecided*. It is only half of a step, so it violates no
+//!   property and reaches no goal.
+//! - A *recovery* property demands a path without faults from some states to a target. If it has a
+//!   function in `end_checks`, it is about the *final state*, after faults and requests have
+//!   stopped. It then demands a path from every state, and that function defines the target.
 
 use tribunal_machine::{Machine, NodeId};
 
@@ -23,9 +31,9 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             name: property.name,
             about: property.about,
             check: check_kind(&property.check, self.end_checks[index].is_some()),
-            // An optional property is checked only if the user names it. A violation of a lasting
-            // one persists for many steps.
+            // An optional property is checked only if the user names it.
             is_optional: index >= self.required_count,
+            // If a violation lasts for many steps, a simulation need not check after each step.
             is_lasting: S::is_lasting(property.name),
         });
         properties.collect()
@@ -45,6 +53,8 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         !Self::is_undecided(state) && reached(&self.system, Cluster::from_ref(state))
     }
 
+    /// Evaluates the property at `index`. `nodes` has one node or two for a property of a node or
+    /// of a pair, and is empty otherwise.
     fn judge(&self, index: usize, state: &AnyCluster, nodes: &[NodeId]) -> Judgement {
         let (system, cluster) = (&self.system, Cluster::from_ref(state));
         if Self::is_undecided(state) || !self.is_condition_met(index, state) {
@@ -57,6 +67,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
             (Check::Recoverable(_), []) => {
                 self.end_checks[index].map_or(Ok(()), |check| check(system, cluster))
             }
+            // The other kinds are checked during a step, and not on a state.
             _ => Ok(()),
         }
     }
@@ -80,7 +91,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
     }
 
     /// Returns whether the recovery property at `index` demands a path from this state.
-    fn is_from(&self, index: usize, state: &AnyCluster) -> bool {
+    fn is_recovery_start(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
             _ if Self::is_undecided(state) => false,
             // Faults and requests could stop in any state. So a final state that satisfies the
@@ -95,7 +106,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
     }
 
     /// Returns whether this state is a target of the recovery property at `index`.
-    fn is_to(&self, index: usize, state: &AnyCluster) -> bool {
+    fn is_recovery_target(&self, index: usize, state: &AnyCluster) -> bool {
         match &self.properties[index].check {
             _ if Self::is_undecided(state) => false,
             _ if self.end_checks[index].is_some() => self.judge(index, state, &[]).is_ok(),
@@ -104,6 +115,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         }
     }
 
+    /// Returns whether the cluster may stay in this state forever without counting as stuck.
     fn may_end(&self, state: &AnyCluster) -> bool {
         Self::is_undecided(state) || self.system.may_end(Cluster::from_ref(state))
     }
@@ -114,6 +126,9 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         let (start, cluster) = (Cluster::from_ref(start), Cluster::from_ref(state));
         !Self::is_undecided(state) && self.system.is_beyond(start, cluster)
     }
+
+    // The remaining methods say what a simulation may demand once its faults have ended. `core`
+    // lists the nodes that are up and connected.
 
     fn must_progress(&self, state: &AnyCluster, core: &[NodeId]) -> bool {
         self.system.must_progress(Cluster::from_ref(state), core)
@@ -143,6 +158,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
         self.system.must_keep_leader(Cluster::from_ref(state), core)
     }
 
+    /// `operations` are indices into the clients' plan.
     fn growth(&self, operations: &[usize]) -> Growth {
         let planned = |index: &usize| self.plan[*index].operation.clone();
         let operations: Vec<_> = operations.iter().map(planned).collect();
@@ -159,8 +175,7 @@ impl<S: ModelSystem> DynJudge for TypedSystem<S> {
 }
 
 impl<S: ModelSystem> TypedSystem<S> {
-    /// Returns whether a node is in the middle of a step, waiting for a free choice. No property
-    /// sees such a state.
+    /// Returns whether a node is in the middle of a step, waiting for a choice.
     fn is_undecided(state: &AnyCluster) -> bool {
         S::Machine::MAY_CHOOSE && state.undecided_node().is_some()
     }
@@ -180,8 +195,6 @@ fn check_kind<S: ModelSystem>(check: &Check<S>, is_of_end: bool) -> CheckKind {
         Check::Pair(_) => CheckKind::Pair,
         Check::Recoverable(recovery) => CheckKind::Recoverable(RecoveryRules {
             goal: recovery.goal,
-            // The bounds of a recovery path, whether stopped nodes restart first, and whether a
-            // path must exist or must not.
             grant: recovery.grant,
             repairs: recovery.repairs,
             exists: recovery.exists,

@@ -1,8 +1,18 @@
-//! Passes the events of a step to a system's *ghost*, its record of past events, and to its
-//! clients' history. Also checks that history.
+//! Records each step of a search or a simulation in the two memories of the past that a state has,
+//! and reports the violations that they show.
 //!
-//! A node is *shown* if none of its outputs waits for its disk. Only then may observers see its
-//! state machine. `left` is always the list of outputs that have left a node.
+//! - The *ghost* is the system's own record, such as who led which term. `GhostObserver` passes it
+//!   the events of a step.
+//! - The clients' *history* has their operations and results. It is checked for linearizability
+//!   after each result. Up to 32 operations, an incremental checker does that. Only simulations
+//!   have *long* histories, with more. These are checked as a whole, and only at the end.
+//!
+//! A history that is not linearizable may violate a more specific property. *Fail Means Never* says
+//! that an operation which was reported as failed never takes effect.
+//!
+//! One step can cause a violation in both memories, and the earlier one is reported. So a
+//! `FirstViolation` has a position: `NODE_POSITION` for the change of the node itself, and n for
+//! its nth output. The parameter `only` names the one property that the user wants checked, if any.
 
 use std::sync::atomic::Ordering;
 
@@ -23,6 +33,9 @@ use crate::state::labels::{AnyHistory, AnyNode};
 use crate::state::node::Node;
 use crate::state::shared::Shared;
 use crate::steps::action::NodeOutcome;
+
+/// The position of a node's own events in a step. They come before its outputs, which count from 1.
+const NODE_POSITION: usize = 0;
 
 /// The limits for checking a long history. There is no time limit, because that would not give the
 /// same verdict on every host.
@@ -48,16 +61,19 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         AnyHistory::of::<S>(History::new(self.plan.len(), S::Object::specification()))
     }
 
-    fn observe_start(&self, nodes: &[AnyNode], left: &[AnyOutput]) -> (AnyValue, FirstViolation) {
+    fn observe_start(
+        &self,
+        nodes: &[AnyNode],
+        outputs: &[AnyOutput],
+    ) -> (AnyValue, FirstViolation) {
         let mut ghost = S::Ghost::default();
         let mut observer = GhostObserver::new(&self.system, Draft::in_place(&mut ghost), None);
         let nodes = || (1..).map(NodeId).zip(nodes.iter().map(|node| node.typed()));
         for (id, node) in nodes() {
             let durable = node.durable();
-            // The index 0 stands for a node's own events, which come before its outputs.
-            observer.observe(0, NodeEvent::Persisted { node: id, durable });
+            observer.observe(NODE_POSITION, NodeEvent::Persisted { node: id, durable });
         }
-        observer.observe_outputs(left);
+        observer.observe_outputs(outputs);
         for (id, node) in nodes() {
             observer.observe_node(id, None, node);
         }
@@ -78,15 +94,15 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
             after: outcome.node.typed(),
             is_crash: before.is_none(),
             wrote: outcome.wrote,
-            left: outcome.left,
+            outputs: outcome.outputs,
         };
         let ghost = ghost.get();
         let mut observer = GhostObserver::new(&self.system, Draft::new(ghost), only);
         observer.observe_step(&step);
 
         // The observer may have written to its copy of the ghost without changing it.
-        let other = observer.draft.written().filter(|written| written != ghost);
-        (other.map(AnyValue::new), observer.first)
+        let changed = observer.draft.written().filter(|written| written != ghost);
+        (changed.map(AnyValue::new), observer.first)
     }
 
     fn update_history(
@@ -109,6 +125,7 @@ impl<S: ModelSystem> DynObserver for TypedSystem<S> {
         self.refused.fetch_or(refused, Ordering::Relaxed);
     }
 
+    /// A history that is too hard to check counts as consistent.
     fn is_consistent(&self, history: &AnyHistory, mode: HistoryMode, only: OnlyProperty) -> bool {
         self.check_history(history.typed::<S>(), mode, only) != Some(false)
     }
@@ -127,9 +144,11 @@ impl<S: ModelSystem> TypedSystem<S> {
         only: OnlyProperty,
     ) -> FirstViolation {
         let mut first = None;
-        // Only a simulation sets this flag. A search cannot report a history as not checked, so it
-        // may not limit the effort.
-        if events.defers_long_history {
+        // A simulation can have so many open operations that the checker would fill the memory. So
+        // it lets the checker give up, and reports the history as not checked. The model checker
+        // has no such result for a state, so it sets no limit.
+        let is_simulation = events.defers_long_history;
+        if is_simulation {
             history.limit_effort();
         }
         // The node has crashed, and forgotten the requests that it had received.
@@ -139,8 +158,9 @@ impl<S: ModelSystem> TypedSystem<S> {
         if let Some(operation) = events.request {
             history.request(operation, events.node, self.call(operation, only));
         }
-        for (index, left) in events.outputs.iter().enumerate() {
-            let AnyOutput::Answer(answer) = left else {
+
+        for (index, output) in events.outputs.iter().enumerate() {
+            let AnyOutput::Answer(answer) = output else {
                 continue;
             };
             let operation = answer.operation;
@@ -154,6 +174,7 @@ impl<S: ModelSystem> TypedSystem<S> {
                 history.lose_answer(operation, events.node);
                 continue;
             }
+
             let planned = &self.plan[operation].operation;
             let outcome = self.system.outcome(planned, answer.typed::<S>().clone());
             let returned = |response: &Response<S>| {
@@ -161,18 +182,21 @@ impl<S: ModelSystem> TypedSystem<S> {
                 self.record_result(operation, &returned);
                 returned
             };
-            let is_new = history.answer(operation, events.node, outcome, returned);
+            let has_completed = history.answer(operation, events.node, outcome, returned);
             if S::NOTES_WHO_ANSWERS {
                 history.note_answerer(operation, events.node);
             }
-            // An unknown outcome also tests Fail Means Never: it must not be reported as a failure.
-            // The flag `refused` tells the report that this property was tested.
+
+            // Note for the report that Fail Means Never was tested. A refusal tests it. So does an
+            // unknown outcome (`doubtful`), which the node could have reported as a failure by
+            // mistake.
             let stage = &history.operations()[operation].stage;
             if matches!(stage, Stage::Failed | Stage::Open { doubtful: true, .. }) {
                 self.refused.store(true, Ordering::Relaxed);
             }
-            let is_deferred = events.defers_long_history && history.is_long();
-            if is_new && !is_deferred {
+
+            let is_deferred = is_simulation && history.is_long();
+            if has_completed && !is_deferred {
                 let broken = self.judge_history(history, only).and_then(Result::err);
                 take_first(&mut first, index + 1, broken, only);
             }
@@ -193,7 +217,7 @@ impl<S: ModelSystem> TypedSystem<S> {
     }
 
     /// Checks that the history is linearizable. A short history is checked incrementally, and a
-    /// long one as a whole.
+    /// long one as a whole. Returns `None` if the checker gave up.
     fn judge_history(&self, history: &HistoryOf<S>, only: OnlyProperty) -> HistoryVerdict {
         if history.has_given_up() {
             return None;
@@ -204,7 +228,8 @@ impl<S: ModelSystem> TypedSystem<S> {
             false => history.is_linearizable(),
         };
 
-        // The plain search never gives up, so it is a second opinion only where it is quick.
+        // A debug build compares the incremental verdict with a check of the whole history. That
+        // check tries every order and never gives up, so it runs only if few operations are open.
         if cfg!(debug_assertions) {
             let stages = history.operations().iter().map(|it| &it.stage);
             let open = stages.filter(|it| matches!(it, Stage::Open { .. })).count();
@@ -214,8 +239,14 @@ impl<S: ModelSystem> TypedSystem<S> {
             );
         }
 
-        let violation = (!is_linearizable).then(|| self.name_violation(history, only));
-        Some(violation.flatten().map_or(Ok(()), Err))
+        if is_linearizable {
+            return Some(Ok(()));
+        }
+        match self.name_violation(history, only) {
+            Some(violation) => Some(Err(violation)),
+            // The history violates none of the properties that are checked.
+            None => Some(Ok(())),
+        }
     }
 
     /// Returns the weakest checked property that a non-linearizable history violates.
@@ -224,7 +255,8 @@ impl<S: ModelSystem> TypedSystem<S> {
             let found = self.judged_properties(only).find(|it| check(&it.check));
             found.map(|property| property.name)
         };
-        let judged = |name: &&'static str| may_break(name, only);
+        let judged = |name: &&'static str| is_checked(name, only);
+
         // If leaving the failed operations open explains the history, one of them took effect.
         let fail_means_never = named(|check| matches!(check, Check::FailMeansNever));
         if let Some(property) = fail_means_never.filter(judged)
@@ -233,6 +265,7 @@ impl<S: ModelSystem> TypedSystem<S> {
             let why = "an operation that was reported as failed took effect";
             return Some(Violation::new(property, why));
         }
+
         let serializable = named(|check| matches!(check, Check::Serializable));
         if let Some(property) = serializable.filter(judged)
             && self.check_history(history, HistoryMode::Timeless, only) == Some(false)
@@ -240,13 +273,14 @@ impl<S: ModelSystem> TypedSystem<S> {
             let why = "no serial order of the operations explains their results";
             return Some(Violation::new(property, why));
         }
+
         let why = "no order of the operations explains their results";
         let linearizable = named(|check| matches!(check, Check::Linearizable));
         linearizable.map(|property| Violation::new(property, why))
     }
 
-    /// Searches for an order that explains the whole history. Returns whether there is one, or
-    /// `None` if the search gave up.
+    /// Looks for an order that explains the whole history. Returns whether there is one, or `None`
+    /// if the checker gave up.
     fn check_history(
         &self,
         history: &HistoryOf<S>,
@@ -278,7 +312,9 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
 
         let object = S::Object::specification();
-        // A seed may have dozens of failed operations. If they count as open, only a search with a limit ends.
+        // `is_linearizable_small` has no limit, and takes exponential time in the open operations.
+        // A simulation may have dozens of failed operations. If those count as open, even a short
+        // history needs the checker that can give up.
         let open = timed.iter().filter(|it| it.completed.is_none()).count();
         let is_too_open = mode == HistoryMode::FailedAreOpen && open > FAILED_OPEN_MAX;
         if !history.is_long() && !is_too_open {
@@ -295,18 +331,21 @@ impl<S: ModelSystem> TypedSystem<S> {
 /// A step of a node, as far as observers see it.
 pub(super) struct SeenStep<'a, M: Machine> {
     pub(super) id: NodeId,
-    /// The state machine before the step, if it was shown and has not crashed.
+    /// The state machine before the step. `None` after a crash, or if it was hidden because outputs
+    /// waited for the disk.
     pub(super) before: Option<&'a M>,
     pub(super) after: &'a Node<M>,
     pub(super) is_crash: bool,
+    /// True if the content of the disk was written.
     pub(super) wrote: bool,
     /// The outputs that left the node.
-    pub(super) left: &'a [AnyOutput],
+    pub(super) outputs: &'a [AnyOutput],
 }
 
 /// Passes events to `ModelSystem::observe`, and keeps the first violation.
 pub(super) struct GhostObserver<'a, S: ModelSystem> {
     system: &'a S,
+    /// The ghost, which is copied at the first write if other states share it.
     pub(super) draft: Draft<'a, S::Ghost>,
     pub(super) first: FirstViolation,
     only: OnlyProperty,
@@ -322,24 +361,25 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
         }
     }
 
-    /// Passes on the events of a step: persists, a crash, the node itself, and then its outputs.
+    /// Passes on the events of a step: completed disk writes, a crash, the node itself, and then
+    /// its outputs.
     pub(super) fn observe_step(&mut self, step: &SeenStep<'_, S::Machine>) {
         let (node, last) = (step.id, step.after.durable());
-        // If several persists completed in the step, these are the states of the disk in between.
-        let passed = step.left.iter().filter_map(|left| match left {
+        // If several writes completed in the step, these are the states of the disk in between.
+        let passed = step.outputs.iter().filter_map(|output| match output {
             AnyOutput::Durable(durable) => Some(&**durable.get::<Shared<_>>()),
             _ => None,
         });
         for durable in passed.chain(step.wrote.then_some(last)) {
-            self.observe(0, NodeEvent::Persisted { node, durable });
+            self.observe(NODE_POSITION, NodeEvent::Persisted { node, durable });
         }
         if step.is_crash {
             let durable = last;
-            self.observe(0, NodeEvent::Crashed { node, durable });
+            self.observe(NODE_POSITION, NodeEvent::Crashed { node, durable });
         }
 
         self.observe_node(node, step.before, step.after);
-        self.observe_outputs(step.left);
+        self.observe_outputs(step.outputs);
     }
 
     fn observe(&mut self, index: usize, event: NodeEvent<'_, S::Machine>) {
@@ -350,7 +390,8 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
         }
     }
 
-    /// Shows a node unless some of its outputs are still waiting.
+    /// Shows a node to the ghost, unless some of its outputs still wait for its disk. Nobody has
+    /// seen such a state, and a crash could undo it.
     fn observe_node(&mut self, id: NodeId, before: Option<&S::Machine>, node: &Node<S::Machine>) {
         if let Some(after) = node.shown() {
             let event = NodeEvent::Shown {
@@ -359,14 +400,13 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
                 after,
                 clock: node.clock(),
             };
-            self.observe(0, event);
+            self.observe(NODE_POSITION, event);
         }
     }
 
-    fn observe_outputs(&mut self, left: &[AnyOutput]) {
-        // Index 0 stands for the node's own events, so outputs count from 1.
-        for (index, left) in (1..).zip(left) {
-            match left {
+    fn observe_outputs(&mut self, outputs: &[AnyOutput]) {
+        for (index, output) in (NODE_POSITION + 1..).zip(outputs) {
+            match output {
                 AnyOutput::Durable(_) | AnyOutput::BrokenRule(_) => {}
                 AnyOutput::Send(envelope) => {
                     let message = &envelope.typed::<S::Machine>().message;
@@ -382,7 +422,7 @@ impl<'a, S: ModelSystem> GhostObserver<'a, S> {
     }
 }
 
-fn may_break(property: &'static str, only: OnlyProperty) -> bool {
+fn is_checked(property: &'static str, only: OnlyProperty) -> bool {
     only.is_none_or(|only| only == property)
 }
 
@@ -394,7 +434,7 @@ fn take_first(
     only: OnlyProperty,
 ) {
     if first.is_none() {
-        let judged = broken.into_iter().find(|it| may_break(it.property, only));
+        let judged = broken.into_iter().find(|it| is_checked(it.property, only));
         *first = judged.map(|broken| (at, broken));
     }
 }

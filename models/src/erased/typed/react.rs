@@ -1,5 +1,21 @@
-//! Runs a system's state machines for the model: converts type-erased inputs to the system's types,
-//! and erases the types of the reactions.
+//! Runs a system's state machines for searches and simulations.
+//!
+//! Searches and simulations are compiled only once, to keep builds short, so they know nodes and
+//! messages only as opaque values. This file gives an input its type back, lets the node react, and
+//! erases the types of the result. `DynHandler` documents the methods.
+//!
+//! An input passes through these types:
+//!
+//! | type | is |
+//! |---|---|
+//! | `AnyInput` | anything that can happen to a node, without types |
+//! | `Cause` | the same with types. Most causes are a `Stimulus`, such as a crash or the end of a disk write |
+//! | `Input` | a stimulus that is passed to the state machine: a message, a timer, a request, or news of a session |
+//! | `Event` | the input in a *script*, with which `tribunal replay` repeats a counterexample on real processes |
+//!
+//! A *session* is an ordered connection between two nodes, like TCP. A *choice* is a
+//! nondeterministic decision in a handler. The node pauses there, and the next input says which
+//! case it takes.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -32,10 +48,10 @@ use crate::steps::react::ATTEMPTS_MAX;
 /// The first request id of an operator. Clients' ids are lower.
 const ADMIN_IDS: u64 = 1 << 32;
 
-/// The offset for the ids of *repeated* requests, which a simulation sends outside the clients'
-/// history. A real server gives its requests such large ids too, so a state machine must not
-/// truncate them or calculate with them. All other ids are small, because counterexamples show
-/// them.
+/// The offset for the ids of *repeated* requests. A simulation sends these as further load after
+/// its faults, outside the clients' history. A real server gives its requests such large ids too,
+/// so they expose a state machine that truncates an id or calculates with it. All other ids are
+/// small, because counterexamples show them.
 const LARGE_IDS: u64 = 1 << 62;
 
 impl<S: ModelSystem> DynHandler for TypedSystem<S> {
@@ -45,8 +61,6 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
             client: planned.client,
             is_first_of_client: clients.insert(planned.client),
             read: planned.read,
-            // `follows` is an operation that must be invoked first. With `may_renew`, a client may
-            // try again after a definite refusal.
             follows: planned.follows,
             may_retry: self.system.may_retry(&planned.operation),
             may_renew: self.system.may_renew(&planned.operation),
@@ -87,18 +101,21 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         let describe = || format!("{id} has not returned from its first start");
         let mut effects = self.no_effects();
         let start = || Node::start_in_place(clock, self.first_host(id, settings), &mut effects);
+        // `run_watched` lets another thread report a handler that does not return, by `describe`.
         let node = run_watched((S::NAME, self.bug), &describe, start);
         self.erase_reaction(id, None, node, effects)
     }
 
     fn react(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> RawReaction {
-        let (id, before) = (at.0, at.1.typed::<S::Machine>());
+        let (id, erased) = at;
+        let before = erased.typed::<S::Machine>();
         let (mut node, mut effects) = (before.clone(), self.no_effects());
         let at = (id, &mut node, Some(before.machine()));
         self.react_in_place(at, input, settings, &mut effects);
         self.erase_reaction(id, Some(before), node, effects)
     }
 
+    /// Sorts the messages that wait in the node for a disk write.
     fn arrange_held(&self, node: &AnyNode, form: HeldMessages) -> AnyNode {
         let mut node = node.typed::<S::Machine>().clone();
         node.arrange_held(form);
@@ -109,28 +126,32 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         Box::new(TypedStepper::new(self))
     }
 
+    /// Returns the beginning of a script: each node starts, and learns that its sessions are up.
     fn starts(&self, settings: &Settings, has_sessions: bool) -> Vec<Transition> {
         let ids = (1..=self.configs.len() as u8).map(NodeId);
-        let mut turns = Vec::new();
+        let mut transitions = Vec::new();
         for id in ids.clone() {
             let host = self.first_host(id, settings);
             let mut reaction = Node::start(self.system.clock_at_start(id), host);
-            turns.push(to_transition(id, Event::Start, &reaction));
+            transitions.push(to_transition(id, Event::Start, &reaction));
             for peer in ids.clone().filter(|peer| has_sessions && *peer != id) {
-                // A node that waits for a free choice takes no other input.
+                // A node that waits for a choice takes no other input.
                 if reaction.node.open_choice().is_some() {
                     break;
                 }
                 let up = Stimulus::Input(Input::Link { peer, up: true });
                 reaction = reaction.node.react(&up, host);
-                turns.push(to_transition(id, to_event(&up, id), &reaction));
+                transitions.push(to_transition(id, to_event(&up, id), &reaction));
             }
         }
-        turns
+        transitions
     }
 
+    /// Returns one step of a script: the input, and the hashes that the real process must have
+    /// afterwards.
     fn transition(&self, at: NodeRef<'_>, input: AnyInput<'_>, settings: &Settings) -> Transition {
-        let (id, node) = (at.0, at.1.typed());
+        let (id, erased) = at;
+        let node = erased.typed();
         let cause = self.cause(node, input);
         let event = match &cause {
             Cause::Stimulus(stimulus) => to_event(stimulus, id),
@@ -156,6 +177,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         S::Machine::folder_guard(self.config(id))
     }
 
+    /// Returns whether the node is still repairing a damaged disk.
     fn repairs(&self, id: NodeId, node: &AnyNode) -> bool {
         let machine: &S::Machine = node.typed().machine();
         machine.repairs(self.config(id))
@@ -166,12 +188,14 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
         self.system.leads(id, machine)
     }
 
+    /// Returns whether the state machine is known to do nothing when a disk write completes.
     fn ignores_persists(&self, (id, node): NodeRef<'_>) -> bool {
         let describe = || format!("{id} has not returned from handling the end of a disk write");
         let ask = || self.system.ignores_persists(id, node.typed().machine());
         catch_panic(|| run_watched((S::NAME, self.bug), &describe, ask)).unwrap_or(false)
     }
 
+    /// Returns whether the system declares that the message can never affect its receiver again.
     fn is_dead(&self, envelope: &AnyEnvelope, node: &AnyNode) -> bool {
         let message = &envelope.typed::<S::Machine>().message;
         let node = node.typed::<S::Machine>();
@@ -187,6 +211,7 @@ impl<S: ModelSystem> DynHandler for TypedSystem<S> {
 }
 
 impl<S: ModelSystem> TypedSystem<S> {
+    /// Returns the node's configuration, and the rules for when its disk writes complete.
     fn host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         Host {
             config: self.config(id),
@@ -198,9 +223,11 @@ impl<S: ModelSystem> TypedSystem<S> {
     /// Returns the host for a start from a disk that no earlier state has shown: a new disk, or a
     /// damaged one.
     ///
-    /// The reduction `at_once` skips a node's wait for a write, because a crash during the wait
-    /// equals a crash in the state before the step. Here, no such state exists. So the wait is only
-    /// skipped if the system vouches for it.
+    /// The reduction `at_once` completes a write in the step that requests it. A crash before the
+    /// write completes is then never tried. Usually that loses nothing, because a crash in the
+    /// state before the step finds the same disk. But no earlier state has this disk. So the
+    /// reduction applies only if the system promises that it hides nothing
+    /// (`VOUCHES_FOR_REDUCTIONS`).
     fn first_host(&self, id: NodeId, settings: &Settings) -> Host<'_, S::Machine> {
         let mut host = self.host(id, settings);
         host.reductions.at_once &= S::VOUCHES_FOR_REDUCTIONS;
@@ -214,8 +241,9 @@ impl<S: ModelSystem> TypedSystem<S> {
         settings: &Settings,
     ) -> Host<'_, S::Machine> {
         match input {
-            // The first sessions are part of the start, and a free choice may be too. An input does
-            // not show whether it belongs to the start, so all inputs of these kinds count.
+            // A start also includes the news of the node's first sessions, and any choice that it
+            // makes while it starts. An input does not show whether it belongs to a start, so all
+            // inputs of these two kinds are treated as if they did.
             AnyInput::Damage(_)
             | AnyInput::LoseFolder
             | AnyInput::Link(..)
@@ -224,6 +252,9 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
+    /// Returns empty lists for the effects of a step. If the system has *rules*, which are
+    /// properties of a single step, `changes` will collect the state machine before and after each
+    /// call.
     pub(super) fn no_effects(&self) -> NodeEffects<S::Machine> {
         NodeEffects {
             changes: self.system.has_step_rules().then(Vec::new),
@@ -231,11 +262,13 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
-    /// Gives an input to a node and collects the effects. `copy` is a copy of the node's state
-    /// machine, if the caller has one anyway.
+    /// Gives an input to a node and collects the effects.
+    ///
+    /// Rules and choices need the state machine as it was before the step. A caller that has a copy
+    /// anyway passes it as `old_machine`, which saves a clone.
     pub(super) fn react_in_place(
         &self,
-        (id, node, copy): (NodeId, &mut Node<S::Machine>, Option<&S::Machine>),
+        (id, node, old_machine): (NodeId, &mut Node<S::Machine>, Option<&S::Machine>),
         input: AnyInput<'_>,
         settings: &Settings,
         effects: &mut NodeEffects<S::Machine>,
@@ -250,12 +283,12 @@ impl<S: ModelSystem> TypedSystem<S> {
         let version = (S::NAME, self.bug);
         run_watched(version, &describe, || {
             if !nondeterminism::is_repeat_due() {
-                return node.react_in_place(cause, copy, host, effects);
+                return node.react_in_place(cause, old_machine, host, effects);
             }
 
             // From time to time, run the reaction twice to detect nondeterminism.
             let before = node.clone();
-            node.react_in_place(cause.clone(), copy, host, effects);
+            node.react_in_place(cause.clone(), old_machine, host, effects);
             let first = (&*node, &*effects);
             nondeterminism::repeat_reaction(version, (id, &before), &cause, host, first);
         });
@@ -350,6 +383,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         format!("{id} has not returned from handling {text}")
     }
 
+    /// Erases the types of a node and its effects. `before` is `None` for a start.
     fn erase_reaction(
         &self,
         id: NodeId,
@@ -358,14 +392,14 @@ impl<S: ModelSystem> TypedSystem<S> {
         mut effects: NodeEffects<S::Machine>,
     ) -> RawReaction {
         let has_other_disk = before.is_some_and(|before| before.durable() != node.durable());
-        // `passed` has the intermediate states of the disk, if several persists completed.
+        // `passed` has the intermediate states of the disk, if several writes completed.
         let wrote = has_other_disk || !effects.passed.is_empty();
         let (mut outputs, mut timers) = (Vec::new(), Vec::new());
         self.erase_effects(id, node.clock(), &mut effects, (&mut outputs, &mut timers));
 
-        let is_other = before.is_none_or(|before| *before != node);
+        let has_changed = before.is_none_or(|before| *before != node);
         RawReaction {
-            node: is_other.then(|| AnyNode::of(&self.system, node)),
+            node: has_changed.then(|| AnyNode::of(&self.system, node)),
             wrote,
             outputs,
             timers,
@@ -387,6 +421,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         for departure in effects.left.drain(..) {
             outputs.extend(self.erase_output(id, clock, departure));
         }
+        // Check the rules on each change of the state machine.
         for (before, after) in effects.changes.iter_mut().flat_map(|all| all.drain(..)) {
             let broken = self
                 .system
@@ -399,6 +434,7 @@ impl<S: ModelSystem> TypedSystem<S> {
         }
     }
 
+    /// Returns `None` for the response to an operator, which nobody checks.
     fn erase_output(
         &self,
         from: NodeId,
@@ -415,8 +451,8 @@ impl<S: ModelSystem> TypedSystem<S> {
                     "{from} sends a message to {to}, but the last node of this cluster is n{size}"
                 );
 
-                // Only timing assumptions need the time of sending. Without them, it would only
-                // multiply the states.
+                // Only a system that assumes a bound on delays needs the time of sending. Otherwise
+                // it would only multiply the states.
                 let sent = self.system.synchrony().map_or(Clock(0), |_| clock);
                 let envelope = Envelope::<S::Machine> {
                     from,
@@ -434,7 +470,9 @@ impl<S: ModelSystem> TypedSystem<S> {
     }
 }
 
-/// Returns the id of a request whose response will carry `number`.
+/// Returns the id of a client's request. `number` is the index of its operation, or the number of a
+/// repeated request. Each attempt gets an id of its own, from which `request_number` recovers
+/// `number`.
 fn request_id(number: u32, attempt: u8) -> u64 {
     u64::from(number) * u64::from(ATTEMPTS_MAX) + u64::from(attempt)
 }

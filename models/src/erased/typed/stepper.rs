@@ -1,4 +1,12 @@
 //! Runs the steps of a system's nodes in place, for simulations, which keep no earlier state.
+//!
+//! A step takes two calls. `react` gives a node its input. `observe` then shows the step to the
+//! *ghost*, the system's record of past events. The ghost compares the state machine before and
+//! after the step, so the stepper keeps a copy of the old one between the two calls.
+//!
+//! The ghost and the properties see a state machine only while it is *shown*: while none of its
+//! outputs waits for the disk. Until then, no other node has seen its state, and a crash could undo
+//! it.
 
 use std::sync::Arc;
 
@@ -13,18 +21,17 @@ use crate::state::labels::AnyNode;
 use crate::state::node::{Node, NodeEffects};
 use crate::steps::model::Settings;
 
-/// Changes nodes in place, and remembers enough of the last step for its observers.
+/// Changes nodes in place, and remembers enough of the last step for the ghost.
 pub(super) struct TypedStepper<S: ModelSystem> {
     system: Arc<TypedSystem<S>>,
-    /// For each node, its state machine before its last step. Observers compare the old with the
-    /// new.
+    /// For each node, its state machine before its last step.
     copies: Vec<MachineCopy<S::Machine>>,
-    /// True if observers could see the state machine before the last step. It is *shown* to them
-    /// only while none of its outputs waits for the disk.
+    /// True if the state machine was shown before the last step.
     was_shown: bool,
     /// True if the last step changed its state machine.
     has_changed: bool,
     is_crash: bool,
+    /// The typed effects of a step. They are kept so that their lists can be reused.
     effects: NodeEffects<S::Machine>,
 }
 
@@ -67,7 +74,10 @@ impl<S: ModelSystem> TypedStepper<S> {
             copy.machine = Some(node.machine().clone());
         }
 
-        let at = (id, &mut *node, copy.machine.as_ref().filter(|_| may_change));
+        // The node may need its old state machine too, to undo a call or to check a property of the
+        // step. Lending it the copy saves a second clone.
+        let old_machine = copy.machine.as_ref().filter(|_| may_change);
+        let at = (id, &mut *node, old_machine);
         self.system
             .react_in_place(at, input, settings, &mut self.effects);
         if may_change {
@@ -96,21 +106,19 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
         );
 
         self.has_changed = self.react_and_compare((id, node), input, settings);
-        // True if any of those facts has changed.
-        let is_other_host = label.update(&self.system.system, node);
+        let has_label_changed = label.update(&self.system.system, node);
 
         effects.wrote = std::mem::take(&mut self.effects.wrote);
-        effects.changed = self.has_changed || is_other_host || effects.wrote;
-        // True if properties would see something else: another state machine, or one that has
-        // become shown or hidden.
-        effects.shows_other = self.has_changed || self.was_shown != node.shown().is_some();
+        effects.changed = self.has_changed || has_label_changed || effects.wrote;
+        let is_shown = node.shown().is_some();
+        effects.changes_shown = self.has_changed || self.was_shown != is_shown;
         let lists = (&mut effects.outputs, &mut effects.timers);
         self.system
             .erase_effects(id, node.clock(), &mut self.effects, lists);
     }
 
-    /// Passes the last step to the ghost, the system's record of past events. Returns whether the
-    /// ghost was written to, and the first violation.
+    /// Passes the last step to the ghost. Returns whether the ghost was written to, and the first
+    /// violation.
     fn observe(
         &self,
         ghost: &mut AnyValue,
@@ -128,12 +136,13 @@ impl<S: ModelSystem> DynStepper for TypedStepper<S> {
             after,
             is_crash: self.is_crash,
             wrote: effects.wrote,
-            left: &effects.outputs,
+            outputs: &effects.outputs,
         };
 
         let draft = Draft::in_place(ghost.make_mut());
-        // With `None`, violations of all properties count.
-        let mut observer = GhostObserver::new(&self.system.system, draft, None);
+        // A simulation checks all properties.
+        let only_property = None;
+        let mut observer = GhostObserver::new(&self.system.system, draft, only_property);
         observer.observe_step(&step);
         (observer.draft.is_written(), observer.first)
     }

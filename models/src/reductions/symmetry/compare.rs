@@ -1,13 +1,34 @@
-//! Verifies symmetry: learns the images (renamed counterparts) of values, and compares every step
-//! and judgement of a state with those of its twins (the renamed states).
+//! Verifies during a search that the nodes really are interchangeable.
 //!
-//! A *reaction* is the result of one input to one node. The *ghost* is the system's record of past
-//! events. The *core* of a state is the state without its network and budgets. `plain` is the same
-//! model without symmetry, in which the twins take their steps.
+//! With symmetry, a search skips the *twins* of a state: the same state with the nodes renamed. The
+//! counterpart of one value in a twin, such as a node or a message, is its *image*. These values
+//! are opaque, so their images cannot be computed. They are *learnt*, by running the protocol under
+//! each renaming. With n1 and n2 swapped:
 //!
-//! A *difference* is any case in which a twin behaves differently from its state, and it ends the
-//! search. After a difference, a value without images becomes its own image. The threads can then
-//! finish their current states.
+//! ```text
+//! state   n1 in state A times out  ->  state B,  sends m to n2
+//! twin    n2 in state A' times out ->  state B', sends m' to n1
+//! ```
+//!
+//! If A' is known as the image of A, this teaches that B' is the image of B, and m' that of m.
+//! `Images::learn` stores that. It returns false if a value already has other images.
+//!
+//! That is a *difference*, as is any other case in which a twin behaves differently from its state.
+//! A difference ends the search, which is then repeated without symmetry. Other threads are still
+//! in the middle of a state and will look up images, so from then on a new value becomes its own
+//! image.
+//!
+//! The search calls these comparisons:
+//!
+//! | method | compares |
+//! |---|---|
+//! | `compared_reaction` | a node's *reaction*: its new state and outputs after one input |
+//! | `compare_effect` | a step's effect on the clients' history, and on the *ghost*, the system's record of past events |
+//! | `compare_deadness` | which messages the system declares harmless forever |
+//! | `compare_verdict` | the properties and goals of a state |
+//!
+//! A system can promise that it `judges_without_names`. Only the reactions are then compared in
+//! full. The twins take their steps in `plain`, the same model without symmetry.
 
 use tribunal_machine::NodeId;
 
@@ -23,8 +44,8 @@ use crate::state::read_tracking::{Parts, track_reads};
 use crate::state::shared::Shared;
 use crate::steps::action::{Action, ModelStep};
 
-/// The key for an effect on the ghost or the history: the numbers of all interned values that it
-/// depends on.
+/// Identifies an effect on the ghost or the history, so that it is compared only once. The search's
+/// cache gives each distinct value a number, and the key has those of all values that matter.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Observation {
     /// A ghost, and a reaction.
@@ -32,8 +53,8 @@ pub(super) enum Observation {
     /// A history, a reaction, the node, the operation that is requested from it, and two flags:
     /// whether the node goes down, and whether its responses are lost.
     OfClients(u32, u32, NodeId, Option<u8>, [bool; 2]),
-    /// A new ghost. If the system promises that its properties ignore names, effects are not
-    /// compared, and only a new value needs its images.
+    /// With `judges_without_names`, effects need no comparison. But a new ghost or history still
+    /// needs its images.
     NewGhost(u32),
     NewHistory(u32),
 }
@@ -149,11 +170,11 @@ impl Symmetry {
         let (mut nodes, mut sent) = (Vec::new(), Vec::new());
         for reaction in reactions {
             // A reaction without an effect has no values to learn.
-            let AnyReaction::Effect { node, left, .. } = &**reaction else {
+            let AnyReaction::Effect { node, outputs, .. } = &**reaction else {
                 return true;
             };
             nodes.push(node.clone());
-            sent.push(left.iter().filter_map(AnyOutput::envelope).collect());
+            sent.push(outputs.iter().filter_map(AnyOutput::envelope).collect());
         }
         // Use `&`, so that the messages get images even if the node's images disagree.
         self.learn_node(id, &nodes[0].clone(), nodes) & self.learn_messages(&sent)
@@ -162,16 +183,20 @@ impl Symmetry {
     /// Learns the images of a node. Returns whether they equal the known images, and enable the
     /// same actions.
     fn learn_node(&self, id: NodeId, node: &Shared<AnyNode>, images: Vec<Shared<AnyNode>>) -> bool {
-        let label = |id: NodeId, node: &AnyNode| {
+        // These facts decide which actions a node enables: its timers, its clock, its pending disk
+        // writes, the nondeterministic choice that it waits for, and whether it repairs its disk.
+        let enabling = |id: NodeId, node: &AnyNode| {
             let timers = Vec::from_iter(node.timers.iter().map(|it| (it.name, it.limit)));
             let repairs = self.plain.system.repairs(id, node);
             (timers, node.clock, node.outstanding, node.choice, repairs)
         };
         let mut twins = self.renamings.iter().zip(&images);
         let are_alike = self.difference().is_none()
-            && twins.all(|(renaming, image)| label(renaming.of(id), image) == label(id, node));
+            && twins
+                .all(|(renaming, image)| enabling(renaming.of(id), image) == enabling(id, node));
         if !are_alike {
-            // No thread may use these images as those of a node.
+            // The images are stored even so, because other threads will look them up. Record the
+            // difference first, so that no thread takes a step with them.
             self.refute(|| format!("the timers or the disk writes of {id} depend on names"));
         }
         self.images_of_node(id).learn(node, images) && are_alike
@@ -184,20 +209,20 @@ impl Symmetry {
         let own = &lists[0];
         let mut agrees = lists.iter().all(|list| list.len() == own.len());
         for (place, envelope) in own.iter().enumerate() {
-            let way = (envelope.from, envelope.to);
+            let (from, to) = (envelope.from, envelope.to);
             let earlier = own[..place]
                 .iter()
-                .filter(|it| (it.from, it.to) == way)
+                .filter(|it| (it.from, it.to) == (from, to))
                 .count();
             let image = |(renaming, list): (&Renaming, &Envelopes<'_>)| {
-                let way = (renaming.of(way.0), renaming.of(way.1));
-                let mut between = list.iter().filter(|it| (it.from, it.to) == way);
+                let renamed = (renaming.of(from), renaming.of(to));
+                let mut between = list.iter().filter(|it| (it.from, it.to) == renamed);
                 between.nth(earlier).map(|it| Shared::clone(it))
             };
 
             let images: Option<Vec<_>> = self.renamings.iter().zip(lists).map(image).collect();
             let images = images.unwrap_or_else(|| {
-                self.refute(|| format!("whether {} sends to {} depends on names", way.0, way.1));
+                self.refute(|| format!("whether {from} sends to {to} depends on names"));
                 vec![Shared::clone(envelope); lists.len()]
             });
             agrees &= self.envelopes.learn(envelope, images);
@@ -206,15 +231,16 @@ impl Symmetry {
     }
 
     /// Compares an effect with the twins' effects, unless that was done before. Call this for every
-    /// effect on the core of a state.
+    /// effect that the search computes.
     pub(crate) fn compare_effect(&self, state: &AnyCluster, action: &Action, effect: &CoreDelta) {
-        // The condition of a rule may read any part of the state, so this comparison cannot be
-        // cached.
+        // A *rule* is a property of a single step. If a reaction breaks one, that counts only if
+        // the rule's condition holds. The condition may read any part of the state, which no
+        // `Observation` covers, so such a step is compared every time.
         if action.breaks_rule() {
             return self.learn_effect(state, action, effect);
         }
 
-        let observations = match self.is_promised {
+        let observations = match self.judges_without_names {
             true => [
                 (effect.ghost.as_ref()).map(|it| Observation::NewGhost(it.number())),
                 (effect.history.as_ref()).map(|it| Observation::NewHistory(it.number())),
@@ -260,8 +286,9 @@ impl Symmetry {
         // After a difference there are no twins, so fill in the values themselves.
         ghosts.resize(self.renamings.len(), ghost.clone());
         histories.resize(self.renamings.len(), history.clone());
-        if !(self.ghosts.learn(ghost, ghosts) & self.histories.learn(history, histories) && agrees)
-        {
+        agrees &= self.ghosts.learn(ghost, ghosts);
+        agrees &= self.histories.learn(history, histories);
+        if !agrees {
             self.refute(|| "what the ghost or the clients observe depends on names".to_owned());
         }
     }
@@ -269,31 +296,30 @@ impl Symmetry {
     /// Verifies that a message is dead in the twins exactly if `is_dead`. A message is *dead* if
     /// the system declares that it can have no more effect. Call this whenever the system is asked
     /// that.
-    pub(crate) fn compare_death(
+    pub(crate) fn compare_deadness(
         &self,
         envelope: &Shared<AnyEnvelope>,
         receiver: &Shared<AnyNode>,
         is_dead: bool,
     ) {
-        if self.is_promised {
+        if self.judges_without_names {
             return;
         }
         for index in 1..self.renamings.len() {
             let node = self.images_of_node(envelope.to).get(receiver, index);
-            if self
-                .plain
-                .ask_if_dead(&self.envelopes.get(envelope, index), &node)
-                != is_dead
-            {
+            let message = self.envelopes.get(envelope, index);
+            if self.plain.ask_if_dead(&message, &node) != is_dead {
                 self.refute(|| "whether a message is dead depends on names".to_owned());
             }
         }
     }
 
-    /// Judges the twins of a valid state, and adds their goals. Returns whether the result holds for all
-    /// states with its core.
+    /// Judges the twins of a valid state, and adds their goals to `verdict`.
+    ///
+    /// Returns whether the caller may cache the verdict for all states with the same *core*: those
+    /// that differ only in their network and in the events that the bounds still allow.
     pub(crate) fn compare_verdict(&self, state: &AnyCluster, verdict: &mut StateVerdict) -> bool {
-        if self.is_promised || !verdict.is_valid {
+        if self.judges_without_names || !verdict.is_valid {
             return true;
         }
 
@@ -302,21 +328,21 @@ impl Symmetry {
         // is beyond the system's own bound.
         let ends = |state| track_reads(|| (system.may_end(state), system.is_beyond(start, state)));
         let (own_ends, mut read) = ends(state);
-        // True while the result holds for all states with this core.
-        let mut lasts = true;
+        let mut can_cache = true;
         for (_, twin) in &self.twins(state) {
-            let (of_twin, does_last) = self.plain.evaluate(twin);
+            let (of_twin, can_cache_twin) = self.plain.evaluate(twin);
             let (twin_ends, also_read) = ends(twin);
             if !of_twin.is_valid || twin_ends != own_ends {
                 self.refute(|| "a property depends on names".to_owned());
             }
 
             verdict.goals |= of_twin.goals;
+            // The liveness properties that applied to the twin, which the report counts.
             verdict.queries |= of_twin.queries;
-            lasts &= does_last;
+            can_cache &= can_cache_twin;
             read |= also_read;
         }
-        lasts && !read.overlaps(Parts::BEYOND_CORE)
+        can_cache && !read.overlaps(Parts::BEYOND_CORE)
     }
 }
 
@@ -351,11 +377,11 @@ fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
         AnyReaction::Panic(_) => Some(([true, false, false], Vec::new())),
         AnyReaction::Effect {
             changed,
-            left,
+            outputs,
             breaks_rule,
             ..
         } => {
-            let answers = left.iter().filter_map(AnyOutput::answer);
+            let answers = outputs.iter().filter_map(AnyOutput::answer);
             let mut answers = Vec::from_iter(answers.map(|it| (it.operation, it.refuses)));
             answers.sort_unstable();
             Some(([false, *changed, *breaks_rule], answers))
@@ -366,6 +392,7 @@ fn shape(reaction: &AnyReaction) -> Option<impl PartialEq + use<>> {
 /// Returns whether the clients of two histories can take the same steps, and wait for the same
 /// operations.
 fn have_same_clients(one: &AnyHistory, other: &AnyHistory) -> bool {
+    // `owing` is a bit set of the nodes that owe a response. Their names may differ.
     let progress = |it: &OpProgress<()>| (it.stage.clone(), it.attempts, it.owing != 0);
     let [one, other] = [one, other].map(|it| it.operations.iter().map(progress));
     one.eq(other)

@@ -1,9 +1,13 @@
 //! Decides whether a search restarts with symmetry.
 //!
-//! A small search spends its time on computing new *reactions*, the results of an input to a node.
-//! Each twin (renamed state) needs its own. So a search begins without symmetry. Once it has proved
-//! large, a few random walks test which pairs of nodes are interchangeable. The walks only choose
-//! the renamings, which the search then verifies.
+//! With symmetry, a search skips the *twins* of a state: the same state with the nodes renamed. To
+//! verify that this is sound, it runs each new call of a handler again for every twin. A large
+//! search has most calls cached, and gains. A small search spends its time on new calls, and would
+//! only get slower.
+//!
+//! So a search begins without symmetry. Once it has proved large, the `SymmetryProbe` takes a few
+//! random walks to test which pairs of nodes are interchangeable. The walks only choose the
+//! renamings, which the restarted search then verifies.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -39,15 +43,17 @@ pub(crate) struct SymmetryProbe {
 impl SymmetryProbe {
     /// Creates a probe that runs after `states` states. `None` if this model cannot use symmetry.
     pub(crate) fn after(states: u64, model: &AnyModel) -> Option<Self> {
-        // Requests for changes and transfers name nodes. With timing assumptions (`synchrony`), the
-        // system reads the whole state to decide whether a timer is due, and that is not compared
-        // with the twins.
+        // An operator's requests for membership changes and leadership transfers contain the names
+        // of nodes, which nothing can rename.
         let bounds = model.settings.bounds;
         let names_nodes = bounds.get(Limit::Changes) > 0 || bounds.get(Limit::Transfers) > 0;
+        // If the system assumes a bound on delays, it decides from the whole state whether a timer
+        // is due. Nothing verifies that it would decide the same for the twins.
+        let assumes_timing = model.synchrony.is_some();
         let is_possible = model.settings.reductions.symmetry
             && model.cache.is_some()
             && bounds.nodes > 1
-            && model.synchrony.is_none()
+            && !assumes_timing
             && !names_nodes;
 
         is_possible.then(|| SymmetryProbe {
@@ -102,22 +108,25 @@ fn find_renamings(model: &AnyModel) -> Result<Vec<Renaming>, String> {
 
 /// Swaps two nodes on random walks, and returns the first difference that this makes.
 fn find_difference(original: &AnyModel, one: NodeId, other: NodeId) -> Option<String> {
+    // The walks need a cache of their own, because it stores the nodes in another form. So begin
+    // with a copy that has none.
     let mut model = original.uncached();
-    // Leave out the liveness properties, whose searches are costly. Treat the network as a set if
-    // the original does.
+    // Leave out the liveness properties, whose searches are costly.
     model.recoveries.clear();
-    model.is_set = original.is_set;
-    // The order of a broadcast depends on names, so sort the messages that wait for a disk.
-    model.held = match original.held {
+    // A copy resets this flag, but the walks must have the same steps as the search.
+    model.is_network_set = original.is_network_set;
+    // A node *holds* its messages until its disk write completes. A broadcast is ordered by the
+    // receivers' names, so renamed nodes would differ unless the held messages are sorted.
+    model.held_form = match original.held_form {
         HeldMessages::AsSent => HeldMessages::ByReceiver,
         sorted => sorted,
     };
-    // The walks use one thread, which is the `1` here and below.
-    let mut model = model.interning(1);
+    let threads = 1;
+    let mut model = model.interning(threads);
 
     let identity = Renaming::identity(model.start.size());
     let renamings = vec![identity.clone(), identity.with_swap(one, other)];
-    let symmetry = Arc::new(Symmetry::new(model.clone(), renamings, 1));
+    let symmetry = Arc::new(Symmetry::new(model.clone(), renamings, threads));
     model.symmetry = Some(Arc::clone(&symmetry));
 
     // A fixed seed makes the result repeatable.

@@ -1,8 +1,13 @@
-//! The liveness stage that checks that each healed node answers every request, even if only with a
-//! refusal.
+//! Checks that each healed node answers every request, even if only with a refusal.
 //!
-//! A later request often unblocks an earlier one, for example by setting a timer. So clients send
-//! nothing new while they wait.
+//! After its faults, a simulation heals a *core* of the nodes, and runs a series of tests, its
+//! *stages*. A stage that runs out of time has found a *stall*. This file has two stages:
+//!
+//! - `await_owed_answers` waits for the responses to requests from the time of faults.
+//! - `ask_each_node` sends each node a new request.
+//!
+//! A later request often unblocks an earlier one, for example by setting a timer. That would hide
+//! the bug, so clients send nothing new while they wait.
 
 use tribunal_machine::NodeId;
 
@@ -16,29 +21,34 @@ use super::calm::{CalmCluster, StageResult};
 use super::stall::{Stall, names_of, silence_hint, time_limit};
 use super::{LivenessPhase, LivenessResult, core_or_all};
 
-/// The name and the description of the goal that counts the seeds with this stage.
+/// The name and the description of the goal that counts the simulations with the second stage.
 pub(super) const ALL_ANSWER: (&str, &str) = (
     "each healed node answers",
     "after the faults, each healed node receives a request and answers it",
 );
 
 impl LivenessPhase<'_> {
-    /// Returns whether a healed node must still answer a request from the time of faults.
+    /// Returns whether `await_owed_answers` must run.
     ///
-    /// `at_heal` is the cluster when the faults end, and `settled` is the same cluster after it has
-    /// served a further request. If the node has answered by then, only a *thorough* phase, which
-    /// some seeds have, tests that it would have done so without that request.
+    /// `at_heal` is the cluster when the faults end. `settled` is the same cluster after earlier
+    /// stages, in which it has served a further request. A response that was owed at the heal is
+    /// then either:
+    ///
+    /// - still owed, so the stage runs;
+    /// - sent, but perhaps only because of that further request. The stage would show that. To save
+    ///   time, it runs only in the simulations that are `is_thorough`.
     pub(super) fn must_await_answers(&self, at_heal: &SimCluster, settled: &SimCluster) -> bool {
-        // `only` is the one property that matters while its counterexample is shortened.
-        if self.only.is_some_and(|only| only != IS_ANSWERED) {
+        // While a counterexample is shortened, only its property matters.
+        if self.shortened_property.is_some_and(|it| it != IS_ANSWERED) {
             return false;
         }
 
         let core = core_or_all(at_heal, self.core);
         let owes = |node: &NodeId| {
             let mut operations = at_heal.state.ops().iter().zip(settled.state.ops());
-            operations.any(|(then, now)| {
-                then.is_owed_by(*node) && (self.is_thorough || now.is_owed_by(*node))
+            operations.any(|(when_healed, when_settled)| {
+                let is_still_owed = when_settled.is_owed_by(*node);
+                when_healed.is_owed_by(*node) && (is_still_owed || self.is_thorough)
             })
         };
         core.iter().any(owes) && at_heal.model.system.must_answer(&at_heal.state, &core)
@@ -73,6 +83,8 @@ pub(super) fn ask_each_node(calm: &mut CalmCluster<'_>) -> StageResult {
         let Some(operation) = calm.draw_operation() else {
             return Ok(());
         };
+        // The simulation's fixed list of operations may be used up. So send one of them again,
+        // outside the clients' history.
         calm.phase.repeat(operation, node);
     }
 
@@ -88,7 +100,8 @@ pub(super) fn overdue_answer(
     (operation, node): (usize, NodeId),
     received: &str,
 ) -> Option<Stall> {
-    // The history lacks repeated requests, but the system must see that a client waits.
+    // The system decides from the history whether a client may wait. A request that was sent
+    // outside the history is missing there, so mark it as owed in a copy.
     let mut state = phase.world.state.clone();
     let (history, _) = state.history.make_mut().parts_mut();
     history.operations[operation].mark_owed_by(node);

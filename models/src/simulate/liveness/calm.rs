@@ -1,5 +1,14 @@
-//! The cluster on which a stage of the liveness phase runs: a copy of the healed cluster, with
-//! clients that the stage directs.
+//! A healed cluster that a test of liveness can drive: it sends requests, and lets time pass.
+//!
+//! After its faults, a simulation heals a *core* of the nodes, and runs a series of tests, its
+//! *stages* (`mod.rs`). Some of them, such as "a leader stays" and "memory does not grow", need
+//! many requests at times of their choice. Each gets a `CalmCluster`, which is a copy of its own.
+//!
+//! A simulation usually has only a few dozen operations, its *plan*, because their history is
+//! checked. So a stage *repeats* them, outside the history. The system's properties know nothing of
+//! these requests and could fail on their effects, so they are not checked in the copy.
+//!
+//! A stage that does not get what it waits for has found a *stall*.
 
 use tribunal_machine::NodeId;
 
@@ -18,7 +27,9 @@ use super::{LivenessPhase, core_or_all};
 
 /// A copy of the healed cluster, without faults.
 pub(super) struct CalmCluster<'a> {
+    /// The options that all stages share.
     pub(super) liveness: &'a LivenessPhase<'a>,
+    /// The event loop of this stage, with its cluster (`world`).
     pub(super) phase: SimPhase,
     /// The nodes that are healed.
     pub(super) core: Vec<NodeId>,
@@ -28,7 +39,8 @@ pub(super) struct CalmCluster<'a> {
 pub(super) enum StageEnd {
     /// The simulation was stopped from outside.
     Stopped,
-    /// A client waits, and is allowed to. The stage cannot judge anything.
+    /// The stage cannot go on, but nothing is wrong. For example, a client waits for a lock, and
+    /// the system says that it may.
     Excused,
     /// The stage has found a violation.
     Stalled(Box<Stall>),
@@ -38,7 +50,6 @@ pub(super) type StageResult<T = ()> = Result<T, StageEnd>;
 
 impl<'a> CalmCluster<'a> {
     pub(super) fn new(liveness: &'a LivenessPhase<'a>, start: &SimCluster) -> Self {
-        // `Repeats` are clients that repeat operations outside the history, and record the results.
         Self::with_clients(liveness, start, Repeats::default())
     }
 
@@ -53,9 +64,10 @@ impl<'a> CalmCluster<'a> {
         of: &SimCluster,
         mut clients: Repeats,
     ) -> Self {
-        // Properties know only the planned operations, so this copy does not check them.
         let mut world = of.unjudged_fork();
         let core = core_or_all(&world, liveness.core);
+        // `Repeats` records the responses and each change of the leaders, so it needs the present
+        // ones.
         clients.leaders = core.clone();
         clients.leaders.retain(|node| world.leads(*node));
 
@@ -73,6 +85,7 @@ impl<'a> CalmCluster<'a> {
         running.filter(|node| self.core.contains(node)).collect()
     }
 
+    /// Returns whether the system promises that each node of this core answers every request.
     pub(super) fn must_answer(&self) -> bool {
         let world = &self.phase.world;
         world.model.system.must_answer(&world.state, &self.core)
@@ -86,7 +99,7 @@ impl<'a> CalmCluster<'a> {
 
     /// The length of `count` election timeouts.
     pub(super) fn timeouts(&self, count: u64) -> Micros {
-        count * self.phase.conditions.election
+        count * self.phase.conditions.election_timeout
     }
 
     /// Lets time pass.
@@ -98,7 +111,7 @@ impl<'a> CalmCluster<'a> {
         Ok(())
     }
 
-    /// Waits until every request is answered.
+    /// Waits until every request is answered. Fails if the time limit of the stage passes first.
     pub(super) fn await_answers(&mut self) -> StageResult {
         self.phase.repeats().is_awaiting = true;
         self.run_until(self.phase.now + self.phase.conditions.duration)?;
@@ -111,18 +124,24 @@ impl<'a> CalmCluster<'a> {
     }
 
     fn run_until(&mut self, end: Micros) -> StageResult {
-        if !self.phase.run_until(u64::MAX, end, self.liveness.stopped) {
+        let steps_max = u64::MAX;
+        if !self.phase.run_until(steps_max, end, self.liveness.stopped) {
             return Err(StageEnd::Stopped);
         }
-        // The copy's invariants are not judged, so a violation here is a panic.
+        // No property is checked in the copy, so the only possible violation is that a node has
+        // panicked.
         match self.phase.world.broken.clone() {
-            Some(panic) => Err(self.stalled(panic, None)),
+            Some(violation) => Err(self.stalled(violation, None)),
             None => Ok(()),
         }
     }
 
-    /// Adds a stage to the counts and the record of its phase, and returns its stall, if any. The
+    /// Ends the stage, and adds it to the simulation's `counts`. Returns its stall, if any. The
     /// outer `None` means that the stage was stopped.
+    ///
+    /// After a stall, the stage's events are added to `record`, so that the user can read how it
+    /// came about. `is_from_heal` is true if the stage began at the heal, and false if it began
+    /// after the first two stages.
     pub(super) fn finish(
         self,
         result: StageResult,
@@ -138,8 +157,8 @@ impl<'a> CalmCluster<'a> {
         };
 
         if let Some(lines) = &mut record.lines {
-            // A stage that begins at the heal branches off before the recorded events, so they are
-            // not part of its path.
+            // `record` has the events of the first two stages. They did not happen to this copy if
+            // it began at the heal.
             if is_from_heal {
                 lines.clear();
             }
@@ -148,6 +167,7 @@ impl<'a> CalmCluster<'a> {
         Some(Some(*stall))
     }
 
+    /// Ends the stage with a violation. `node` is the one that is stuck, if that is known.
     pub(super) fn stalled(&self, violation: Violation, node: Option<NodeId>) -> StageEnd {
         StageEnd::Stalled(Stall::new(&self.phase, violation, node).into())
     }

@@ -1,6 +1,7 @@
-//! The *liveness phase* of a simulation follows the faults, and consists of several stages. This
-//! stage checks the properties of the final state, once all nodes are back and clients have
-//! stopped.
+//! Checks a system's properties of the final state, such as "all nodes have decided". Each must
+//! become true once the faults of a simulation have ended, all nodes are back, and clients have
+//! stopped. If it does not within the time limit, that is a *stall*. This is one stage of the
+//! simulation's liveness phase.
 //!
 //! Such a property is often true before anything has happened, or while a message is on its way. So
 //! it counts only after the cluster has run for a while.
@@ -22,11 +23,14 @@ use super::{LivenessPhase, LivenessResult};
 const UNJUDGED_TIMEOUTS: u64 = 3;
 
 impl LivenessPhase<'_> {
+    /// Returns whether this stage checks the property. While a counterexample is shortened, only
+    /// its own property is checked.
     pub(super) fn judges_end(&self, property: &AnyProperty) -> bool {
-        property.is_of_end() && self.only.is_none_or(|only| only == property.name)
+        property.is_of_end() && self.shortened_property.is_none_or(|it| it == property.name)
     }
 
-    /// Heals all nodes, and waits until each property of the final state holds.
+    /// Heals all nodes, and waits until each property of the final state holds. Returns `None` if
+    /// the simulation was stopped.
     pub(super) fn await_end(&self, world: SimCluster) -> Option<LivenessResult> {
         // The core is the set of nodes to heal. An empty core singles out no node, so all are
         // healed.
@@ -36,16 +40,21 @@ impl LivenessPhase<'_> {
         // Stop the clients, and let time pass without waiting for any condition.
         phase.begin_settling(SettlingAim::None);
 
-        let unjudged = UNJUDGED_TIMEOUTS * phase.conditions.election;
-        // Run without a limit on steps. `None` means that the simulation was stopped.
-        phase
-            .run_until(u64::MAX, unjudged, self.stopped)
-            .then_some(())?;
+        let unjudged = UNJUDGED_TIMEOUTS * phase.conditions.election_timeout;
+        let steps_max = u64::MAX;
+        let is_stopped = !phase.run_until(steps_max, unjudged, self.stopped);
+        if is_stopped {
+            return None;
+        }
 
         let properties = phase.world.model.properties.clone();
         for property in properties.iter().filter(|it| self.judges_end(it)) {
             phase.begin_settling(SettlingAim::End(property.index));
-            phase.run_to_end(self.stopped).then_some(())?;
+            let is_stopped = !phase.run_to_end(self.stopped);
+            if is_stopped {
+                return None;
+            }
+            // A step has violated a safety property. The caller finds that in the cluster.
             if phase.world.broken.is_some() {
                 break;
             }

@@ -1,16 +1,23 @@
-//! The liveness stage that checks that a node's state does not grow with finished operations.
+//! Looks for leaks: checks that a node's state does not grow with finished operations. This is one
+//! of the tests, or *stages*, that follow the faults of a simulation.
 //!
-//! Clients repeat a few operations, twice as often in each round, and one node is measured at rest
-//! after each round. The stage ends with the first round in which the node has not grown. So a
+//! Clients repeat a few operations, and one node is measured at rest after 16 of them, then 32, 64,
+//! and so on. The stage ends as soon as the node has not grown between two measurements. So a
 //! correct system costs a few dozen operations, and only a leak runs to the end.
 //!
-//! A log or an object may grow. A restart, on a copy of the cluster, distinguishes that from a
-//! leak: the node then gets back all that it needs, and anything that it had beyond that was
-//! garbage.
+//! The system says what may grow, as a `Growth`:
 //!
-//! Growth must stop before 2,048 operations have finished. If a system compacts often and its data does
-//! not grow, all memory and the disk must stop growing within 1,024. Growth that is gone again within
-//! 64 more is no leak, because a compacted log grows and shrinks in turn.
+//! | may grow | measured | must stop growing within |
+//! |---|---|---|
+//! | `Anything` | nothing | |
+//! | `Recoverable`: a log, or the data | the memory that a restart frees | 2,048 operations |
+//! | `Nothing`, as the log is compacted often | all memory, and the disk | 1,024 operations |
+//!
+//! The restart happens on a copy of the cluster. The node then gets back all that it needs, so
+//! anything that it had beyond that was garbage.
+//!
+//! With `Nothing`, growth that is gone again within 64 more operations is no leak, because a
+//! compacted log grows and shrinks in turn.
 
 use tribunal_machine::NodeId;
 
@@ -23,14 +30,14 @@ use crate::steps::action::ModelStep;
 
 use super::calm::{CalmCluster, StageEnd, StageResult};
 
-/// The name and the description of the goal that counts the seeds with this stage.
+/// The name and the description of the goal that counts the simulations with this stage.
 pub(super) const MEASURED: (&str, &str) = (
     "a node is measured",
     "after the faults, clients repeat operations until a node's state stops growing",
 );
 
-/// The maximum number of different operations. It is small, so that some seeds have none that make
-/// the object grow.
+/// The maximum number of different operations. It is small, so that some simulations have none that
+/// make the object grow.
 const DIFFERENT_MAX: u64 = 3;
 
 /// The number of requests that are open together.
@@ -48,9 +55,9 @@ const LAST_OPERATIONS: usize = 2_048;
 /// them to reach the length that it keeps.
 const LAST_OPERATIONS_IF_BOUNDED: usize = 1_024;
 
-/// The number of operations before the last measurement while a path is shortened. The leak is
-/// known then, and the stage runs many times.
-const LAST_OPERATIONS_AGAIN: usize = 64;
+/// The number of operations before the last measurement while a counterexample is shortened. The
+/// leak is known then, and the stage runs again for each shorter candidate.
+const LAST_OPERATIONS_IF_KNOWN: usize = 64;
 
 /// The number of further batches within which a log that is compacted often gets short again.
 const BATCHES_TO_COMPACT: usize = 16;
@@ -127,9 +134,9 @@ impl LeakTrial {
         })
     }
 
-    /// Returns the last two measurements, if the node has grown in every round.
+    /// Returns the last two measurements, if the node has grown at every measurement.
     fn find_leak(&self, calm: &mut CalmCluster<'_>) -> StageResult<Option<[Measurement; 2]>> {
-        let is_known = calm.liveness.only == Some(STATE_IS_BOUNDED);
+        let is_known = calm.liveness.shortened_property == Some(STATE_IS_BOUNDED);
         let last = match self.growth {
             Growth::Nothing => LAST_OPERATIONS_IF_BOUNDED,
             _ => LAST_OPERATIONS,
@@ -144,7 +151,7 @@ impl LeakTrial {
             if !later.has_grown_since(&earlier) {
                 return Ok(None);
             }
-            if is_known && later.finished >= LAST_OPERATIONS_AGAIN {
+            if is_known && later.finished >= LAST_OPERATIONS_IF_KNOWN {
                 return Ok(Some([earlier, later]));
             }
             if later.finished >= last {
@@ -159,8 +166,8 @@ impl LeakTrial {
     }
 
     /// Returns whether the growth since `earlier` is gone after a few more operations. A compacted
-    /// log grows and shrinks in turn, and each round may have ended later in that cycle than the
-    /// last.
+    /// log grows and shrinks in turn, and each measurement may have come later in that cycle than
+    /// the one before.
     fn shrinks_again(
         &self,
         calm: &mut CalmCluster<'_>,
@@ -192,6 +199,7 @@ impl LeakTrial {
         for _ in 0..count / BATCH {
             calm.phase.repeats().refused.clear();
             for operation in operations.by_ref().take(BATCH) {
+                // Send the operation outside the clients' history. `repeats()` has the results.
                 calm.phase.repeat(operation, self.node);
             }
             calm.await_answers()?;
@@ -244,17 +252,19 @@ impl LeakTrial {
         let mut copy = calm.fork();
         match self.restart_and_serve(&mut copy, rest) {
             Ok(()) => Ok(copy.phase.world.state.node(self.node).clone()),
-            // The restart is only a means of measuring, and may be a fault that the user left out.
+            // The restart is only a means of measuring. The user may have turned crashes off, so a
+            // failure after it must not be reported. End the stage without a result instead.
             Err(StageEnd::Stalled(_)) => Err(StageEnd::Excused),
             Err(end) => Err(end),
         }
     }
 
     fn restart_and_serve(&self, calm: &mut CalmCluster<'_>, rest: u64) -> StageResult {
+        // All pending writes survive.
         let kept = calm.phase.world.state.node(self.node).outstanding;
-        // All pending writes survive, and the disk is not damaged.
+        let is_damaged = false;
         calm.phase
-            .take_step(ModelStep::crash(self.node, kept, false));
+            .take_step(ModelStep::crash(self.node, kept, is_damaged));
         calm.wait(calm.timeouts(rest))?;
 
         // Some nodes catch up only with the next operation.

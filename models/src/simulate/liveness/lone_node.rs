@@ -1,8 +1,13 @@
-//! The liveness stage that checks that a node which has lost its folder serves no client before a
-//! peer has had the chance to refuse the node.
+//! Checks that a node which has lost its data folder serves no client. This is one of the tests, or
+//! *stages*, that follow the faults of a simulation.
 //!
-//! Only a system whose [`FolderGuard`] promises this is checked. Its disks are not checked, because
-//! the node's disk is empty.
+//! Such a node has forgotten its votes and its records, and could serve stale data. It cannot tell
+//! that from a first start. Its peers can, because they know the id of its old folder, and they
+//! refuse it. This stage covers the time before that: the node starts with an empty folder, and
+//! reaches no peer.
+//!
+//! Only a system whose [`FolderGuard`] promises to serve nobody then is checked. The properties
+//! about disks are not checked here, because the empty disk would violate them.
 
 use tribunal_machine::folders::FolderGuard;
 
@@ -16,31 +21,29 @@ use super::calm::{CalmCluster, StageResult};
 /// The property of this stage.
 pub(in crate::simulate) const SERVES_NOBODY: &str = "A Lost Folder Serves Nobody";
 
+/// The name and the description of the goal that counts the simulations with this stage.
 pub(in crate::simulate) const LEFT_ALONE: (&str, &str) = (
     "a lost folder is left alone",
     "a node with an empty folder reaches no peer, and clients ask it in vain",
 );
 
 /// The number of election timeouts in which clients ask, once in each. A node may need two to elect
-/// itself, and one more to take requests.
+/// itself, and one more to take requests. Eight leave a wide margin.
 const TIMEOUTS: u64 = 8;
 
 /// Runs the stage on `calm`, a copy of the healed cluster without faults.
 pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult {
-    // Losing the folder takes a crash, so a seed without crashes skips the stage.
+    // Losing the folder takes a crash, so a simulation whose faults include none skips the stage.
     let has_kills = calm.liveness.conditions.faults.contains(&Fault::Kill);
     let has_peers = calm.phase.world.state.size() > 1;
     let nodes = calm.live_nodes();
-    let Some(&node) = calm
-        .phase
-        .rng
-        .pick(&nodes)
-        .filter(|_| has_kills && has_peers)
-    else {
+    let picked = calm.phase.rng.pick(&nodes);
+    let Some(&node) = picked.filter(|_| has_kills && has_peers) else {
         return Ok(());
     };
 
     let guard = calm.phase.world.model.system.folder_guard(node);
+    // These two guards let the node answer clients.
     if matches!(guard, FolderGuard::OnlyPeers | FolderGuard::Off) {
         return Ok(());
     }
@@ -50,13 +53,14 @@ pub(super) fn ask_node_without_folder(calm: &mut CalmCluster<'_>) -> StageResult
     if !empty_folder().holds_clients(guard) {
         // The other nodes play no part, and their steps would only take time.
         for peer in calm.phase.world.state.nodes().filter(|peer| *peer != node) {
-            calm.phase.faults.remove(peer);
+            calm.phase.faults.mark_gone(peer);
             calm.phase.faults.sever(node, peer);
         }
         calm.phase.take_step(ModelStep::folder_loss(node));
 
         for _ in 0..TIMEOUTS {
             if let Some(operation) = calm.draw_operation() {
+                // Send the operation outside the clients' history. `repeats()` has the results.
                 calm.phase.repeat(operation, node);
             }
             calm.wait(calm.timeouts(1))?;

@@ -1,21 +1,27 @@
-//! The liveness phase of a simulation: checks what must happen once all faults have ended. The
-//! *core* is the set of nodes that are healed, and a *stall* is a failure to make progress.
+//! The liveness phase of a simulation: checks that the cluster recovers once all faults have ended.
 //!
-//! The phase has stages, each with its own bound of virtual time. All but the first two run on a
-//! copy of the cluster, so they do not disturb each other. Only a thorough phase has the last four
-//! of the table. The partial partition, which any phase may have, runs after all others.
+//! At the *heal*, the faults end for a *core* of the nodes, and all other nodes are gone. The phase
+//! then runs a series of *stages*. Each tests one property within its own limit of virtual time. A
+//! stage that runs out of time has found a *stall*, which ends the phase.
 //!
-//! | stage | begins | file |
-//! |---|---|---|
-//! | the core completes an operation | at the heal | `progress.rs` |
-//! | nothing is left behind, while the other nodes run without links | after that | `progress.rs` |
-//! | the properties of the end hold, with all nodes back | at the heal | `ends.rs` |
-//! | requests from the time of faults are answered | at the heal | `answers.rs` |
-//! | a majority takes a write in a partial partition | at the heal, or in the settled cluster | `partial.rs` |
-//! | each node answers a new request | at the heal, and in the settled cluster | `answers.rs` |
-//! | a leader stays | in the settled cluster | `leaders.rs` |
-//! | a node's state does not grow | in the settled cluster | `leaks.rs` |
-//! | a node without its folder serves no client | in the settled cluster | `lone_node.rs` |
+//! The first two stages run one after the other, and leave the *settled* cluster, which has no work
+//! left. Each later stage runs on its own copy, so they do not disturb each other. In the order of
+//! execution:
+//!
+//! | stage | begins | only if | file |
+//! |---|---|---|---|
+//! | the core completes an operation | at the heal | | `progress.rs` |
+//! | all open work is finished | after that | | `progress.rs` |
+//! | the system's properties of the final state hold, with all nodes back | at the heal | | `ends.rs` |
+//! | requests from the time of faults are answered | at the heal | | `answers.rs` |
+//! | each node answers a new request | at the heal, and again when settled | thorough | `answers.rs` |
+//! | a leader stays | when settled | thorough | `leaders.rs` |
+//! | a node's state does not grow | when settled | thorough | `leaks.rs` |
+//! | a node that has lost its data serves no client | when settled | thorough | `lone_node.rs` |
+//! | a majority takes a write in a partial partition | at the heal, or when settled | last | `partial.rs` |
+//!
+//! The stages marked *thorough* take a few times as long as the rest of a simulation, so only some
+//! simulations have them. They send their own requests, on a `CalmCluster`.
 
 mod answers;
 mod calm;
@@ -50,26 +56,29 @@ use super::world::SimCluster;
 /// The liveness phase. It depends only on its first state, so shortening can repeat it.
 pub(super) struct LivenessPhase<'a> {
     pub(super) seed: u64,
+    /// The delays and faults of the simulation. Each stage derives its own from them, without
+    /// faults.
     pub(super) conditions: &'a SwarmConfig,
-    /// The nodes that must make progress; empty if even all nodes need not.
+    /// The nodes that are healed, and must make progress. Empty if the system promises no progress
+    /// at all. All nodes are then healed, for the other stages.
     pub(super) core: &'a [NodeId],
-    /// The kind of record that the phase keeps of its steps.
+    /// The kind of record that the phase keeps of its steps, such as none or a line for each.
     pub(super) keeping: Keeping,
-    /// True if the phase includes the stages whose clients repeat operations.
     pub(super) is_thorough: bool,
-    /// True if the phase follows the whole *safety phase*, in which faults are injected, and not
-    /// only a part of it. Only such a phase tests a partial partition.
+    /// True if this is the last liveness phase of its simulation. The others interrupt the faults,
+    /// and run on a copy of the cluster.
     pub(super) is_last: bool,
-    /// The property whose path is being shortened. The stages of other properties are left out.
-    pub(super) only: Option<&'static str>,
+    /// The violated property, while its counterexample is shortened. The phase then runs after each
+    /// shorter candidate, so it skips the stages that cannot find this violation.
+    pub(super) shortened_property: Option<&'static str>,
     pub(super) stopped: &'a dyn Fn() -> bool,
 }
 
-/// The phase at its end, and its stall, if any. A violated invariant is in the phase's cluster
-/// instead.
+/// An event loop with the counts and the record of the phase, and the stall, if any. A violated
+/// invariant is in the loop's `world.broken` instead.
 pub(super) type LivenessResult = (SimPhase, Option<Stall>);
 
-/// A stage whose clients repeat operations.
+/// A stage of a thorough phase.
 type CalmStage = fn(&mut CalmCluster<'_>) -> StageResult;
 
 impl LivenessPhase<'_> {
@@ -82,12 +91,8 @@ impl LivenessPhase<'_> {
             return Some((phase, stall));
         }
 
-        if at_heal
-            .model
-            .properties
-            .iter()
-            .any(|it| self.judges_end(it))
-        {
+        let properties = &at_heal.model.properties;
+        if properties.iter().any(|it| self.judges_end(it)) {
             let (mut ended, stall) = self.await_end(at_heal.fork())?;
             if ended.world.broken.is_some() || stall.is_some() {
                 ended.counts.add_phase(&phase.counts);
@@ -115,7 +120,7 @@ impl LivenessPhase<'_> {
         self.run_partial_partition(&at_heal, phase)
     }
 
-    /// Runs the stages whose clients repeat operations, each on its own copy of the cluster.
+    /// Runs the stages of a thorough phase, each on its own copy of the cluster.
     fn run_calm_stages(
         &self,
         at_heal: &SimCluster,
@@ -132,12 +137,13 @@ impl LivenessPhase<'_> {
                 lone_node::ask_node_without_folder,
             ),
         ];
-        // Any stage can find a missing response or a panic, so only other properties can skip
-        // stages.
+        // While a counterexample to one of the following properties is shortened, only its own
+        // stage is needed. Some of them have none here, which leaves nothing to run. A missing
+        // response or a panic is not in this list, because any stage can find those.
         if let Some(
             only @ (PROGRESS | LEFT_BEHIND | LEADER_STAYS | STATE_IS_BOUNDED | TAKES_WRITES
             | SERVES_NOBODY),
-        ) = self.only
+        ) = self.shortened_property
         {
             stages.retain(|(property, ..)| *property == only);
         }
@@ -154,7 +160,8 @@ impl LivenessPhase<'_> {
         Some((settled, None))
     }
 
-    /// Starts a phase without faults, in which the nodes that were not healed are gone.
+    /// Starts the event loop of a stage, without faults. The nodes that were not healed are gone.
+    /// `load` says what the clients do.
     fn begin(&self, world: SimCluster, stream: RngStream, load: ClientLoad) -> SimPhase {
         let others = self.others(&world);
         let rng = SimRng::new(self.seed, stream);
@@ -163,8 +170,7 @@ impl LivenessPhase<'_> {
             .fault_free(world.model.system.longest_wait());
         let mut phase = SimPhase::new(world, conditions, rng, load);
         for node in others {
-            // Take the node out of the cluster for good.
-            phase.faults.remove(node);
+            phase.faults.mark_gone(node);
         }
         phase.record = self.keeping.empty_record();
         phase
@@ -178,7 +184,7 @@ impl LivenessPhase<'_> {
     }
 }
 
-/// The nodes that are healed. If no core must make progress, all nodes can still settle.
+/// The nodes that are healed: the core, or all nodes if it is empty.
 pub(super) fn core_or_all(world: &SimCluster, core: &[NodeId]) -> Vec<NodeId> {
     let all = world.state.nodes();
     all.filter(|node| core.is_empty() || core.contains(node))

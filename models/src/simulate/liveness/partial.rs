@@ -1,16 +1,23 @@
-//! The liveness stage that checks that a connected majority takes writes while the other nodes run
-//! and keep some of their links.
+//! Checks that a connected majority takes writes while the other nodes run and keep some of their
+//! links.
 //!
 //! Such a node can do more harm than one that is down: it may keep a follower from voting, or win
-//! votes that it cannot use. Links are cut in both directions.
+//! votes that it cannot use. Links are cut in both directions, and mostly the leader is outside the
+//! majority.
 //!
-//! Mostly, the leader is outside the majority. A write must succeed within ten times the time limit
-//! of the other stages, and another write a few timeouts later. So the stage finds a cluster that
-//! is blocked, and not one that is only slow. Its writes are outside the history, so it checks no
-//! safety property.
+//! After its faults, a simulation heals the cluster, and runs a series of tests, its *stages*. This
+//! is the last one. It runs on a `CalmCluster`, a copy of the healed cluster:
 //!
-//! All seeds with an even number of nodes have this stage, and a quarter of the others, if the system
-//! promises it.
+//! 1. Cut the links, and wait until the nodes have noticed.
+//! 2. Send a write again and again, until it succeeds.
+//! 3. Wait a few more timeouts, and require another write.
+//!
+//! Each write gets ten times the time limit of the other stages. So a *stall*, a write that never
+//! succeeds, means that the cluster is blocked and not only slow.
+//!
+//! The writes are *repeats*: they stay outside the clients' history, so no safety property is
+//! checked. `repeats()` has what these clients have seen: the open requests, any success, and the
+//! present leaders.
 
 use std::time::Duration;
 
@@ -28,31 +35,29 @@ use super::calm::{CalmCluster, StageEnd, StageResult};
 use super::stall::names_of;
 use super::{LivenessPhase, LivenessResult};
 
-/// The name and the description of the goal that counts the seeds with this stage.
+/// The name and the description of the goal that counts the simulations with this stage.
 pub(super) const PARTITIONED: (&str, &str) = (
     "a partial partition is survived",
     "after the faults, two writes complete while a minority keeps only some of its links",
 );
 
-/// The share of the seeds with an odd size that have this stage, in thousandths. All seeds with an
-/// even size have it: they are rare, and only there can half of the nodes block the others.
-const ODD_SIZES: u64 = 250;
+/// The share of the simulations with an odd number of nodes that have this stage. All with an even
+/// number have it: they are rare, and only there can half of the nodes block the others.
+const ODD_SIZE_PERMILLE: u64 = 250;
 
-/// The share of the stages that begin at the heal, where logs differ and nodes still compete, in
-/// thousandths.
-const FROM_HEAL: u64 = 250;
+/// The share of the stages that begin at the heal, where logs differ and nodes still compete.
+const FROM_HEAL_PERMILLE: u64 = 250;
 
-/// The share of the stages whose majority lacks the leader, which can disturb the most, in
-/// thousandths.
-const WITHOUT_LEADER: u64 = 750;
+/// The share of the stages whose majority lacks the leader. A leader outside it does the most harm.
+const WITHOUT_LEADER_PERMILLE: u64 = 750;
 
 /// The number of election timeouts before the first write. By then, every node that misses its
 /// leader has acted.
-const UNNOTICED: u64 = 2;
+const TIMEOUTS_BEFORE_FIRST_WRITE: u64 = 2;
 
 /// The number of election timeouts before the second write. A cluster may take one write, and block
 /// only when the other nodes have timed out again.
-const LASTING: u64 = 4;
+const TIMEOUTS_BEFORE_SECOND_WRITE: u64 = 4;
 
 /// The rate of requests. A leader may be in office only between two attempts of a rival, so clients
 /// must be quicker.
@@ -62,12 +67,15 @@ const REQUESTS_PER_TIMEOUT: u64 = 4;
 const CLIENT_TIMEOUT: u64 = 8;
 
 /// The factor on the usual time limit, since a protocol may need luck with its timers to get past a
-/// rival. While a path is shortened, the stall is known, and the usual limit will do.
-const PATIENCE: u64 = 10;
+/// rival.
+const TIME_LIMIT_FACTOR: u64 = 10;
 
 impl LivenessPhase<'_> {
-    /// Runs the stage, if the seed has it. It starts from a copy of either `at_heal`, the cluster
-    /// when the faults end, or `settled`, the cluster after it has finished its work.
+    /// Runs the stage, if this simulation has it. It starts from a copy of either `at_heal`, the
+    /// cluster when the faults end, or `settled`, the cluster after it has finished its work.
+    ///
+    /// Returns `settled`, with the stall if there is one. Returns `None` if the simulation was
+    /// stopped.
     pub(super) fn run_partial_partition(
         &self,
         at_heal: &SimCluster,
@@ -78,13 +86,14 @@ impl LivenessPhase<'_> {
             return Some((settled, None));
         }
 
-        let is_from_heal = rng.chance(FROM_HEAL);
+        let is_from_heal = rng.chance(FROM_HEAL_PERMILLE);
         let start = if is_from_heal {
             at_heal
         } else {
             &settled.world
         };
-        // An empty core singles out no node, so all nodes are healed.
+        // The other stages heal only the nodes in `core`. This one needs all, for which an empty
+        // list stands.
         let all_healed = LivenessPhase { core: &[], ..*self };
         let mut calm = CalmCluster::new(&all_healed, start);
 
@@ -100,24 +109,28 @@ impl LivenessPhase<'_> {
 
     fn has_partial_partition(&self, world: &SimCluster, rng: &mut SimRng) -> bool {
         let size = world.state.size();
-        // `only` is the one property that matters while its counterexample is shortened.
-        let is_wanted = matches!(self.only, None | Some(TAKES_WRITES | NO_PANIC));
-        // The system's promise may not hold with unusual settings (`is_varied`).
+        // While a counterexample is shortened, the stage is needed only if it can find that
+        // violation.
+        let is_wanted = matches!(
+            self.shortened_property,
+            None | Some(TAKES_WRITES | NO_PANIC)
+        );
+        // The system's promise may not hold with unusual settings. Two nodes have no minority.
         let is_promised = world.model.system.survives_partial_partitions()
-            && !self.conditions.is_varied
+            && !self.conditions.has_unusual_settings
             && majority(size) < size;
-        // A seed has several liveness phases. Only the one at its end has this stage.
+        // A simulation tests recovery several times. Only the last test has this stage.
         self.is_last
             && is_wanted
             && is_promised
-            && (size.is_multiple_of(2) || rng.chance(ODD_SIZES))
+            && (size.is_multiple_of(2) || rng.chance(ODD_SIZE_PERMILLE))
     }
 }
 
 /// A connected majority, and the links that the other nodes have lost.
 struct PartialPartition {
     /// The majority whose nodes all reach each other.
-    core: Vec<NodeId>,
+    connected: Vec<NodeId>,
     cut: Vec<(NodeId, NodeId)>,
 }
 
@@ -125,34 +138,33 @@ impl PartialPartition {
     fn draw(calm: &mut CalmCluster<'_>, rng: &mut SimRng) -> Self {
         let all: Vec<NodeId> = calm.phase.world.state.nodes().collect();
         let mut candidates = calm.live_nodes();
-        if rng.chance(WITHOUT_LEADER) {
+        if rng.chance(WITHOUT_LEADER_PERMILLE) {
             let leader = calm.phase.repeats().leaders.last();
             candidates.retain(|node| Some(node) != leader);
         }
-        let core = rng.sample(candidates, majority(all.len()));
+        let connected = rng.sample(candidates, majority(all.len()));
 
         let mut cut = Vec::new();
-        for &outsider in all.iter().filter(|node| !core.contains(node)) {
+        for &outsider in all.iter().filter(|node| !connected.contains(node)) {
             // Consider each link once, including the links between two outsiders.
             let mut peers = all.clone();
-            peers.retain(|peer| core.contains(peer) || *peer > outsider);
+            peers.retain(|peer| connected.contains(peer) || *peer > outsider);
 
             // Keeping a single link is the hardest case, so at least half of the outsiders do.
-            let most = peers.len().saturating_sub(1);
-            let some = rng.between(1, most as u64) as usize;
-            let count = rng.one_of(&[most, some]);
-            cut.extend(
-                rng.sample(peers, count)
-                    .iter()
-                    .map(|peer| (outsider, *peer)),
-            );
+            let all_but_one = peers.len().saturating_sub(1);
+            let some = rng.between(1, all_but_one as u64) as usize;
+            let count = rng.one_of(&[all_but_one, some]);
+            let cut_off = rng.sample(peers, count);
+            cut.extend(cut_off.iter().map(|peer| (outsider, *peer)));
         }
-        PartialPartition { core, cut }
+        PartialPartition { connected, cut }
     }
 
     /// Cuts the links in `calm`, a copy of the healed cluster, and waits for two writes.
     fn await_writes(&self, calm: &mut CalmCluster<'_>) -> StageResult {
         self.require_promise(calm)?;
+        // The plan lists the simulation's operations. Without a write in it, there is nothing to
+        // test.
         let plan = &calm.phase.world.model.plan;
         let write = plan.iter().rposition(|operation| !operation.read);
         let write = write.ok_or(StageEnd::Excused)?;
@@ -161,7 +173,7 @@ impl PartialPartition {
             calm.phase.faults.sever(*one, *other);
         }
         calm.phase.record_line(&self.describe());
-        for pause in [UNNOTICED, LASTING] {
+        for pause in [TIMEOUTS_BEFORE_FIRST_WRITE, TIMEOUTS_BEFORE_SECOND_WRITE] {
             calm.wait(calm.timeouts(pause))?;
             self.await_write(calm, write)?;
         }
@@ -196,23 +208,28 @@ impl PartialPartition {
         Err(calm.stalled(Violation::new(TAKES_WRITES, why), None))
     }
 
-    /// Ends the stage as excused unless the system promises progress for this majority.
+    /// Ends the stage without a result (`Excused`) unless the system promises progress for this
+    /// majority.
     fn require_promise(&self, calm: &CalmCluster<'_>) -> StageResult {
         let world = &calm.phase.world;
-        if !world.model.system.must_progress(&world.state, &self.core) {
+        if !world
+            .model
+            .system
+            .must_progress(&world.state, &self.connected)
+        {
             return Err(StageEnd::Excused);
         }
         Ok(())
     }
 
-    /// Sends the write to each leader, even one outside the core, which may still reach a quorum.
-    /// Without leaders, asks a random node of the core.
+    /// Sends the write to each leader, even one outside the majority, which may still reach a
+    /// quorum. Without leaders, asks a random node of the majority.
     fn request(&self, calm: &mut CalmCluster<'_>, write: usize) {
         let live = calm.live_nodes();
         let mut nodes = calm.phase.repeats().leaders.clone();
         nodes.retain(|node| live.contains(node));
         if nodes.is_empty() {
-            nodes.extend(calm.phase.rng.pick(&self.core));
+            nodes.extend(calm.phase.rng.pick(&self.connected));
         }
 
         for node in nodes {
@@ -228,15 +245,17 @@ impl PartialPartition {
         let links = self.cut.iter().map(|(one, other)| format!("{one}-{other}"));
         format!(
             "{} are up and connected, and the others run without the links {}",
-            names_of(&self.core),
+            names_of(&self.connected),
             Vec::from_iter(links).join(", ")
         )
     }
 }
 
+/// Returns the time for one write. While a counterexample is shortened, the stage runs for each
+/// shorter candidate. The stall is known by then, so the usual limit will do.
 fn time_limit(calm: &CalmCluster<'_>) -> Micros {
-    match calm.liveness.only {
+    match calm.liveness.shortened_property {
         Some(TAKES_WRITES) => calm.phase.conditions.duration,
-        _ => calm.phase.conditions.duration * PATIENCE,
+        _ => calm.phase.conditions.duration * TIME_LIMIT_FACTOR,
     }
 }

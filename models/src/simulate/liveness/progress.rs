@@ -1,5 +1,14 @@
-//! The first two liveness stages. The core (the healed nodes) must complete an operation. Then
-//! clients stop, and no work may be left unfinished.
+//! The first two tests, or *stages*, of the liveness phase that follows the faults of a simulation.
+//!
+//! 1. A *core* of the nodes is healed, and the others are down. The core must complete an
+//!    operation.
+//! 2. Clients stop, and the core must *settle*: finish all open work, such as a replica that has
+//!    yet to catch up.
+//!
+//! A stage that runs out of time has found a *stall*. A step may also violate a safety property, as
+//! at any time. That ends the stage without a stall, and the caller finds it in `world.broken`.
+//!
+//! Both stages use one `SimPhase`, the event loop with its cluster.
 
 use std::collections::BTreeSet;
 
@@ -18,13 +27,14 @@ use super::{LivenessPhase, LivenessResult, core_or_all};
 /// The property that a healed core of the nodes completes an operation.
 pub const PROGRESS: &str = "A Healed Core Makes Progress";
 
-/// The goal that counts the seeds, or simulations, that still had unfinished work after the faults.
+/// The goal that counts the simulations that still had unfinished work after the faults.
 /// Only they test [`LEFT_BEHIND`], which demands that the nodes finish it.
 pub(super) const SETTLES: (&str, &str) = (
     "the cluster has to settle",
     "something was still open after the faults, and the nodes had to finish it",
 );
 
+/// The goal that counts the simulations whose core lacked some nodes.
 pub(super) const WITH_NODES_DOWN: (&str, &str) = (
     "a core serves by itself",
     "after the faults, an operation completes although some nodes stay down",
@@ -37,7 +47,11 @@ impl LivenessPhase<'_> {
         // Clients send requests until one succeeds. They have asked for nothing yet, and the time
         // is 0.
         let asked = BTreeSet::new();
-        let mut phase = self.begin(world, RngStream::Liveness, ClientLoad::One { asked, at: 0 });
+        let mut phase = self.begin(
+            world,
+            RngStream::Liveness,
+            ClientLoad::UntilSuccess { asked, at: 0 },
+        );
         // Progress cannot be required without a core, or without an operation to request.
         if self.core.is_empty() || !phase.has_operation_left() {
             return self.settle(phase);
@@ -52,7 +66,8 @@ impl LivenessPhase<'_> {
             return Some((phase, Some(stall)));
         }
 
-        // `healed` counts seeds, and this is one.
+        // The report counts the simulations whose core made progress, and gives the slowest one's
+        // time.
         (phase.counts.healed, phase.counts.healed_slowest) = (1, phase.now);
         if self.core.len() < phase.world.state.size() {
             phase.counts.reach(WITH_NODES_DOWN);
@@ -68,11 +83,13 @@ impl LivenessPhase<'_> {
             return Some((phase, None));
         }
 
+        // Give this stage its own time limit. That also ends the outage of the nodes outside the
+        // core.
         phase.restart_clock();
-        // If the last messages are recorded for a report, begin again, so that they all belong to
-        // this stage.
+        // The report of a stall shows the last messages. Forget those of the first stage.
         phase.record.messages = self.keeping.empty_record().messages;
-        // The other nodes run, but cannot reach anyone.
+        // The other nodes have work to finish too, such as a leader that must notice that it is cut
+        // off. So they run, but cannot reach anyone.
         for node in self.others(&phase.world) {
             phase.faults.isolate(node);
         }
