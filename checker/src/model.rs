@@ -7,13 +7,13 @@
 //! - A model may allow several outcomes of a step. The search then tries each of them.
 //! - A model may ask for a part of the response, such as an id that the server chose. If the
 //!   outcome is unknown, the checker guesses that part from the rest of the history.
-//! - A stale read may return the response of any earlier state, unless it is a final read.
-//! - An eventual read may return anything, unless it is a final read.
+//! - A model may declare that an operation is a read that can *lag* behind the latest state. With
+//!   [`Access::StaleRead`], it may return the response of any earlier state. With
+//!   [`Access::Eventually`], it may return anything. Neither applies to a *final read*, which the
+//!   history marks as made after the system has settled. That must return the current state.
 //!
 //! A mistake in the model is never a verdict about the history. The verdict is unknown, and
 //! [`ModelSpec::failure`] has the mistake.
-//!
-//! A *final read* is one that the history marks as made after the system has settled.
 //!
 //! | module | content |
 //! |---|---|
@@ -123,8 +123,12 @@ impl ModelSpec {
         self.memo.take_failure()
     }
 
-    /// Returns the keys that are only known to be linearizable if their final reads may lag. The
-    /// list is empty if the history is valid, and also if it is invalid for another reason.
+    /// Returns the keys on which some node may still have to catch up. A run asks this after its
+    /// final reads, to decide whether to wait and repeat them.
+    ///
+    /// Such a key has no known linearization if its final reads must be current, but is not refuted
+    /// if they may lag too. The list is empty if the history is valid. It is also empty if lag
+    /// cannot explain a violation, because waiting would not help.
     ///
     /// # Errors
     ///
@@ -154,8 +158,9 @@ impl ModelSpec {
             ..Options::new(self.spec())
         };
 
-        // An undecided key may lag too, because refuting a wrong response is harder than explaining
-        // a correct one.
+        // `unexplained` has the refuted keys and the undecided ones. An order for correct responses
+        // is usually found quickly, while a refutation must try all orders. So a key that stays
+        // undecided probably has a wrong response too.
         let strict = Prepared::of_model(history, self, &options, FinalReads::Current)?;
         let lagging = strict.search_keys(suspects, &options).unexplained;
         if lagging.is_empty() || self.failure().is_some() {

@@ -1,4 +1,5 @@
-//! Runs a model on one key, as numbered states and steps that the search can use.
+//! Runs a user's model on one key, as numbered states and steps that the search for a linearization
+//! can use. The model is supplied at run time, usually as a separate program.
 //!
 //! A step leads to a set of states of the model, of which a search chooses one. Where that set
 //! cannot be computed, the step leads to [`KeySteps::ANY`], in which every call is possible. So a
@@ -12,6 +13,11 @@
 //! take() -> ?      {[1], [2]}    the answer was lost, so both states are possible
 //! take() -> 1      {[]}          only [1] gives this answer; no state gives the answer 3
 //! ```
+//!
+//! A model cannot predict a value that the server chooses, such as an id, so it may ask for that
+//! part of the response. If the response was lost, the step tries several *guesses* for it. At
+//! first these are only the likely values. After a refutation, the search is repeated with more
+//! (`look_closer`).
 //!
 //! | module | content |
 //! |---|---|
@@ -52,7 +58,9 @@ pub(super) struct CheckContext {
     /// `None` in a live check, which runs while the history is recorded. Such a check cannot guess,
     /// because the values may not have been seen yet.
     pub(super) samples: Option<AnswerSamples>,
-    /// The operations whose responses only repeat the argument.
+    /// The operations whose completions only repeat the argument, as Jepsen's writes do. Such a
+    /// completion acknowledges the call, and is not compared with the model's response like a real
+    /// one.
     pub(super) echoing: BTreeSet<usize>,
     pub(super) deadline: Option<Instant>,
 }
@@ -98,6 +106,7 @@ pub(super) struct KeySteps {
     table: Mutex<StateTable>,
     /// The size of the table, which a search reads on every move without the lock.
     bytes: AtomicUsize,
+    /// The number of steps requested from the model, which the search counts as its work.
     model_steps: AtomicU64,
     /// The reason for the first step that led to [`KeySteps::ANY`].
     doubt: Mutex<Option<Doubt>>,
@@ -125,11 +134,14 @@ impl KeySteps {
         *self.scrutiny.lock()
     }
 
+    /// Returns the set of the model's states that a number stands for.
     fn states(&self, state: StateId) -> PossibleStates {
         let mut table = self.table.lock();
 
         // The first two sets get the numbers `INITIAL` and `ANY`.
         if table.sets.is_empty() {
+            // The interface has the model's operations and its initial state. Without it, no
+            // operation could have been decoded for this key.
             let interface = self.context.model.interface();
             let interface = interface.expect("a model with operations has described itself");
             table.intern(Arc::new([Arc::new(interface.initial.clone())]));
@@ -227,6 +239,8 @@ impl DynSteps for KeySteps {
         self.model_steps.load(Relaxed)
     }
 
+    /// Splits a set of several states into sets of one, which the search tries in turn. Returns an
+    /// empty list if there is nothing to split.
     fn choices(&self, state: StateId) -> Vec<StateId> {
         let states = self.states(state);
         if states.len() < 2 {
@@ -238,8 +252,9 @@ impl DynSteps for KeySteps {
         states.iter().map(single).collect()
     }
 
-    /// Switches to thorough guesses, which include every value in the first `classes` classes.
-    /// Returns true if that is a change, so that the refuted search must start again.
+    /// Switches to thorough guesses after a refutation. They include every value in the first
+    /// `classes` classes, which are those that had begun where the search failed. Returns true if
+    /// that is a change, so that the refuted search must start again.
     fn look_closer(&self, classes: usize) -> bool {
         let mut scrutiny = self.scrutiny.lock();
         if scrutiny.covers(classes) {
@@ -253,6 +268,8 @@ impl DynSteps for KeySteps {
         self.doubt.lock().map(describe::doubt_text)
     }
 
+    /// Describes a call that no order can explain: the responses that the model would have given,
+    /// in the states that the longest partial orders reach.
     fn explain(&self, dead_end: &DeadEnd<'_>) -> Option<String> {
         let class = &self.classes[dead_end.class as usize];
         let mut possible: Vec<Arc<ModelState>> = Vec::new();
@@ -266,6 +283,8 @@ impl DynSteps for KeySteps {
             expected.extend(outcomes.into_iter().map(|outcome| outcome.answer));
         }
 
+        // The turning point is the earlier call after which the recorded response became
+        // impossible.
         let turning_point = self.turning_point(dead_end).map(|position| {
             let class = dead_end.order[position];
             TurningPoint {
@@ -278,6 +297,8 @@ impl DynSteps for KeySteps {
             class,
             expected,
             states: &possible,
+            // The sentence says so if the read was allowed to be stale, or had time to catch up
+            // (`waited`).
             is_stale: dead_end.is_stale,
             key: dead_end.key,
             waited: dead_end.waited,

@@ -1,5 +1,13 @@
 //! Replays the sends and polls of a history of logs like Kafka's, to follow each client and fill in
 //! each log. The checker in `offset_log` then looks for lost or moved messages in the result.
+//!
+//! Operations come in a plain form, and in Jepsen's form with a list of *micro-operations*:
+//!
+//! | operation | argument | response |
+//! |---|---|---|
+//! | `send` | `"a"` | `4`, the offset |
+//! | `poll` | `4`, the offset to start from; null continues from the client's position | `[[4, "a"]]` |
+//! | Jepsen's | `[["send", "k", "a"], ["poll"]]` | `[["send", "k", [4, "a"]], ["poll", {"k": [[4, "a"]]}]]` |
 
 use std::collections::BTreeMap;
 use std::slice;
@@ -54,7 +62,8 @@ pub(super) struct Replay<'a> {
     pub(super) has_offsets: bool,
     /// True if a poll of unknown outcome may have returned messages.
     pub(super) has_unanswered_poll: bool,
-    /// True if a final poll without an offset found nothing.
+    /// True if a final poll without an offset found nothing. If the last messages were never
+    /// polled, they may then be lost, but the history does not show where that poll looked.
     pub(super) has_empty_final_poll: bool,
     clients: FxHashMap<u64, LogClient<'a>>,
     send_answers: SendAnswers,
@@ -96,6 +105,7 @@ impl<'a> Replay<'a> {
             ("assign", _) => self.reset_client(op.process, ConsumerMode::Assigned),
             ("subscribe", _) => self.reset_client(op.process, ConsumerMode::Subscribed),
             ("crash", _) => self.reset_client(op.process, ConsumerMode::Unknown),
+            // Jepsen's form, with a single micro-operation or a list of them.
             (SEND | POLL | "txn", request) if micro_op(request).is_some() => {
                 self.add_micro_ops(slice::from_ref(request), answer.map(slice::from_ref), op)?;
             }
@@ -103,6 +113,7 @@ impl<'a> Replay<'a> {
                 let answers = answer.map(|answer| parse::micro_answers(answer, requests.len()));
                 self.add_micro_ops(requests, answers.transpose()?, op)?;
             }
+            // The plain form.
             (SEND, message) => {
                 let offset = parse::sent_offset(message, answer)?;
                 self.add_send(LogKey::new(op.key.as_ref()), message, offset, op);
@@ -132,12 +143,14 @@ impl<'a> Replay<'a> {
         op: &'a Operation,
     ) -> Result<(), String> {
         for (index, request) in requests.iter().enumerate() {
+            // The error completes the sentence "expected …": each response must be a
+            // micro-operation too.
             let answer = match answers {
                 Some(answers) => Some(micro_op(&answers[index]).ok_or("the same, completed")?),
                 None => None,
             };
-            // `micro_op` accepts only `["send", key, message]` and polls, which normally have fewer
-            // parts.
+            // A send has three parts: `["send", key, message]`. A request to poll is just
+            // `["poll"]`.
             if let Some([_, key, message]) = micro_op(request) {
                 let offset = answer.and_then(|answer| parse::micro_sent_offset(message, answer));
                 self.add_send(LogKey::new(Some(key)), message, offset, op);
@@ -218,6 +231,7 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
+    /// Adds the messages that a poll returned for one key.
     fn add_batch(&mut self, batch: Batch<'a>, op: &'a Operation) -> Result<(), String> {
         let Batch { key, from, entries } = batch;
         let is_final = self.is_final(op);
@@ -232,8 +246,10 @@ impl<'a> Replay<'a> {
         let breach = log.record_polled(entries, &mut position, op)?;
 
         if let Some(position) = position {
-            // An empty final poll suggests a loss, unless a later poll at the same node finds
-            // messages. Only a poll that names its offset shows where it found nothing.
+            // All sends have ended before a final poll. So if it finds nothing, and the log has a
+            // message from its offset on, that message seems lost. Record this if the poll named
+            // its offset, because only then is it certain where it looked. But the node may just be
+            // behind, so a later poll that finds messages there withdraws the record.
             if is_final && !entries.is_empty() {
                 log.excuse_empty_polls(position, op);
             } else if is_final && from.is_some() {
@@ -242,6 +258,7 @@ impl<'a> Replay<'a> {
 
             // A client that names its offsets may start anywhere, so it has no position to keep.
             if from.is_none() {
+                // The log uses the highest position to find messages that no client has polled.
                 log.record_progress(position, op);
                 if client.mode != ConsumerMode::Subscribed {
                     client.last_polled.insert(key.clone(), position);

@@ -1,9 +1,11 @@
-//! Follows an order of calls through the states of a model.
+//! Follows an order of calls through the states of a user's model. That verifies an order that the
+//! search for a linearization has found, or helps to explain a violation.
 //!
-//! A replay first carries all possible states along, which needs no backtracking. If they become
-//! too many, it begins again and follows one state at a time.
+//! A model may allow several states after a call. So a `StateId` stands for a *set* of possible
+//! states, which `self.states` looks up. A replay first carries the whole set along, which needs no
+//! backtracking. If the set grows too large, it begins again and follows one state at a time.
 //!
-//! A call is given by its *class*: the number of its arguments and response.
+//! A call is given by its *class*: an id that all calls with the same arguments and response share.
 
 use rustc_hash::FxHashSet;
 
@@ -72,8 +74,11 @@ impl KeySteps {
         None
     }
 
-    /// Finds the position, in the longest order, of the call that made the refuted call impossible.
-    /// The refuted call was possible just before that position, and in no later state.
+    /// Finds the call that made a response impossible, for a counterexample.
+    ///
+    /// `dead_end` has the *refuted* call, which no order can explain, and the longest partial order
+    /// that the search has found. This returns a position in that order. The refuted call was
+    /// possible just before that position, and in no later state.
     pub(super) fn turning_point(&self, dead_end: &DeadEnd<'_>) -> Option<usize> {
         let states = self.states_along(dead_end.order)?;
 
