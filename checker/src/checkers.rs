@@ -80,9 +80,9 @@ pub enum Checker {
     },
     /// [Local reads](local_reads): each read agrees with the log position that it reports.
     LocalReads,
-    /// [Unordered queues](total_queue): every element is delivered exactly once. The check is that
-    /// of `Delivered(Delivery::ExactlyOnce)`, under the name `total-queue`. Unlike that variant, it
-    /// never switches to the checker of jobs.
+    /// [Unordered queues](total_queue): every element is delivered exactly once. This is the
+    /// checker `total-queue`. For a history of a queue, `Delivered(Delivery::ExactlyOnce)` is the
+    /// same check under another name.
     Drained,
     /// [Logs with offsets](offset_log): no message is lost, duplicated, moved or read out of order.
     OffsetLog,
@@ -104,14 +104,16 @@ pub enum Checker {
     },
     /// [Watches](watches): revisions only grow, and events come once, in order and without gaps.
     Watches,
-    /// [Unordered queues](total_queue) with this delivery guarantee.
+    /// [Unordered queues](total_queue) with this delivery guarantee. Unlike `Drained`, this also
+    /// accepts a history that submits jobs, and then checks it like `Jobs`.
     Delivered(Delivery),
     /// [Job queues](jobs): every accepted job runs in time.
     Jobs(Delivery),
 }
 
 impl Checker {
-    /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`].
+    /// All checkers except those of isolation levels, which are in [`Checker::LEVELS`]. Despite its
+    /// name, the list is not limited to the checkers that have a `Spec`.
     pub const SPECS: &[Checker] = &{
         let (orders, weaker) = (Spec::ALL.len(), Property::ALL.len());
         // The 12 extra entries are the 11 that are assigned below, and the bank.
@@ -168,15 +170,16 @@ impl Checker {
         all
     };
 
-    /// Returns the checker that [`Checker::judge`] really uses for this history. Snapshot isolation
-    /// of a history without `txn` operations is checked as a bank with snapshots. A key-value
-    /// history from etcd's robustness tests is checked against etcd's specification. A delivery
-    /// guarantee for a history that submits jobs is checked as a job queue.
+    /// Returns the checker that [`Checker::judge`] really uses for this history. Three names fit
+    /// two kinds of history each, so the history decides:
+    ///
+    /// - Snapshot isolation can be checked for `txn` operations and for the bank workload. A
+    ///   history without `txn` operations can only be the second, so it goes to the bank's checker.
+    /// - `kv` means etcd's specification, if the history comes from etcd's robustness tests.
+    /// - A delivery guarantee applies to a job queue, if the history submits jobs.
     pub fn meant_for(self, history: &History) -> Checker {
         let is_transaction = |event: &Event| event.f == transactions::TXN;
         match self {
-            // The checker of isolation levels reads only `txn` operations. The bank is the other
-            // workload that can be checked under snapshot isolation.
             Checker::Level(level)
                 if level.guarantee == Guarantee::SnapshotIsolation
                     && !history.events.is_empty()
@@ -312,14 +315,17 @@ impl Checker {
         }
     }
 
-    /// Returns true if [`Checker::checker`] returns this name for some checker.
+    /// Returns true if `name` is a kind of check, as [`Checker::checker`] names them.
     pub fn is_checker(name: &str) -> bool {
         let mut all = Checker::SPECS.iter().chain(Checker::LEVELS);
         all.any(|checker| checker.checker() == name)
     }
 
-    /// Checks a history. `nil` is the meaning of a read of nil; `None` takes it from the header.
-    /// `engine` restricts a check of linearizability to one algorithm.
+    /// Checks a history.
+    ///
+    /// `nil` says whether a read of nil found the initial value, or found an unknown value and so
+    /// proves nothing. With `None`, the history's header decides. `engine` restricts a check of
+    /// linearizability to one algorithm.
     ///
     /// # Errors
     ///
@@ -578,40 +584,36 @@ mod tests {
     use super::*;
     use crate::Conclusion;
 
-    /// Builds a history of overlapping transactions, each with one micro-operation.
-    fn together(micros: &[(&str, i64, Option<i64>)]) -> History {
-        let event = |kind| {
-            move |(process, &(f, key, value)): (u64, &(&str, i64, Option<i64>))| Event {
-                index: process
-                    + if kind == Kind::Ok {
-                        micros.len() as u64
-                    } else {
-                        0
-                    },
-                ..Event::new(
-                    Process::Client(process),
-                    kind,
-                    "txn",
-                    Value::List(vec![Value::List(vec![
-                        f.into(),
-                        key.into(),
-                        value.filter(|_| kind == Kind::Ok || f == "w").into(),
-                    ])]),
-                )
+    /// One read or write of a transaction: `"r"` or `"w"`, the key, and the value.
+    type MicroOp<'a> = (&'a str, i64, Option<i64>);
+
+    /// Builds a history with one transaction for each of `micros`. All transactions are invoked
+    /// before the first completes.
+    fn overlapping(micros: &[MicroOp<'_>]) -> History {
+        let mut events = Vec::new();
+        for kind in [Kind::Invoke, Kind::Ok] {
+            for (process, &(f, key, value)) in (0..).zip(micros) {
+                // A read has no value until it completes.
+                let value = value.filter(|_| kind == Kind::Ok || f == "w");
+                let micro = Value::List(vec![f.into(), key.into(), value.into()]);
+                let transaction = Value::List(vec![micro]);
+                let index = events.len() as u64;
+                events.push(Event {
+                    index,
+                    ..Event::new(Process::Client(process), kind, "txn", transaction)
+                });
             }
-        };
-        let all = || (0..).zip(micros);
-        let events = all()
-            .map(event(Kind::Invoke))
-            .chain(all().map(event(Kind::Ok)));
-        History::new(Header::new("multi-register"), events.collect())
+        }
+        History::new(Header::new("multi-register"), events)
     }
 
+    /// Each of 20 registers gets three concurrent writes, so there are 3^20 final states. The check
+    /// has no time limit, so this test would hang if the verdict depended on trying them all.
     #[test]
     fn unread_registers_need_no_search() {
         let checker = Checker::Order(Spec::MultiRegister);
-        let judged = |micros: &[(&str, i64, Option<i64>)]| {
-            let judged = checker.judge(&together(micros), None, None, Limits::default());
+        let judged = |micros: &[MicroOp<'_>]| {
+            let judged = checker.judge(&overlapping(micros), None, None, Limits::default());
             judged.expect("transactions").verdict
         };
         let mut micros: Vec<_> = (0..60).map(|it| ("w", it / 3, Some(it + 1))).collect();

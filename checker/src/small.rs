@@ -7,13 +7,13 @@
 //! and that the specification allows. For a register that holds 0, it finds the order read, write,
 //! read in this history. With the two responses exchanged, there is no order.
 //!
-//! An operation without a response is *optional*: the order may leave it out.
-//!
 //! ```text
 //! 0..9   write 1
 //! 1..2   read -> 0
 //! 3..4   read -> 1
 //! ```
+//!
+//! An operation without a response is *optional*: the order may leave it out.
 //!
 //! The time is exponential in the number of concurrent operations. For recorded histories, use
 //! [`crate::linearizability`].
@@ -47,18 +47,18 @@ pub fn is_linearizable_small<S: Specification>(spec: &S, operations: &[TimedCall
     // A bit set with one bit for each operation. `unbounded_shr` allows the shift by 64 for an
     // empty history.
     let all = u64::MAX.unbounded_shr(64 - operations.len() as u32);
-    let mut search = SmallSearch::new(spec, all, |place| {
-        let operation = &operations[place];
+    let mut search = SmallSearch::new(spec, all, |index| {
+        let operation = &operations[index];
         (&operation.call, operation.returned())
     });
 
     // An operation precedes all those that began after it had completed.
-    for (place, operation) in operations.iter().enumerate() {
+    for (index, operation) in operations.iter().enumerate() {
         let Some((completed, _)) = operation.completed else {
             continue;
         };
         for (other, later) in operations.iter().enumerate() {
-            search.before[other] |= u64::from(completed < later.invoked) << place;
+            search.before[other] |= u64::from(completed < later.invoked) << index;
         }
     }
 
@@ -72,7 +72,8 @@ pub(crate) struct SmallSearch<'a, S: Specification, F> {
     call_at: F,
     /// For each operation, the set of those that must precede it. The caller fills it in.
     pub(crate) before: [u64; OPERATIONS_MAX],
-    /// For each operation, the optional ones that may not follow it. Empty if all may.
+    /// For each operation, the optional ones that may not follow it: once it is placed, they are
+    /// left out. Only `keep_near` sets this restriction; otherwise the list is empty.
     omitted_by: Vec<u64>,
     /// The operations that may be placed.
     all: u64,
@@ -107,27 +108,34 @@ where
             order: OpOrder::default(),
             call_at,
         };
-        for place in set_bits(all) {
-            let (call, returned) = (search.call_at)(place);
+        for index in set_bits(all) {
+            let (call, returned) = (search.call_at)(index);
             let effect = specification.effect(call, returned);
-            search.read_only |= u64::from(effect.is_read_only()) << place;
-            search.required |= u64::from(returned.is_some()) << place;
+            search.read_only |= u64::from(effect.is_read_only()) << index;
+            search.required |= u64::from(returned.is_some()) << index;
         }
         search
     }
 
-    /// Restricts the search to the orders in which each optional operation of `sequence` is left
-    /// out, or is at most `slack` positions from its position in `sequence`. A search that then
-    /// finds no order refutes nothing.
+    /// Makes the search a quick guess, which tries only orders that resemble `sequence`.
+    ///
+    /// The incremental checker knows an order for the history before its latest event, and the new
+    /// order is usually similar. Optional operations make a full search slow, because they fit
+    /// almost anywhere. So each of them must now be left out, or be at most `slack` positions from
+    /// its position in `sequence`. A search that then finds no order refutes nothing.
     pub(crate) fn keep_near(&mut self, sequence: &[usize], slack: usize) {
         self.omitted_by = vec![0; OPERATIONS_MAX];
-        // `earlier` collects the operations that are more than `slack` positions before `place`.
+        // `earlier` collects the operations that are more than `slack` positions before `index`.
         let mut earlier: u64 = 0;
-        for (&far_before, &place) in sequence.iter().zip(sequence.iter().skip(slack + 1)) {
+        for (&far_before, &index) in sequence.iter().zip(sequence.iter().skip(slack + 1)) {
             earlier |= 1 << far_before;
-            self.omitted_by[place] = earlier & !self.required;
-            if self.required >> place & 1 == 0 {
-                self.before[place] |= earlier & self.required;
+            // An optional operation may not come too late: not after one that is much later in
+            // `sequence`.
+            self.omitted_by[index] = earlier & !self.required;
+            // Nor too early: not before the required operations that are much earlier in
+            // `sequence`.
+            if self.is_optional(index) {
+                self.before[index] |= earlier & self.required;
             }
         }
     }
@@ -153,22 +161,22 @@ where
         }
 
         let length = self.order.length;
-        for place in set_bits(self.all & !self.read_only & !placed) {
-            if !self.may_be_next(place, placed) {
+        for index in set_bits(self.all & !self.read_only & !placed) {
+            if !self.may_be_next(index, placed) {
                 continue;
             }
-            let Some(next) = self.step(place, &state) else {
+            let Some(next) = self.step(index, &state) else {
                 continue;
             };
             // An optional operation that changes nothing cannot help.
-            if self.required >> place & 1 == 0 && next == state {
+            if self.is_optional(index) && next == state {
                 continue;
             }
 
-            self.order.push(place);
+            self.order.push(index);
             // Count the omitted operations as placed, so that they cannot follow.
-            let omitted = self.omitted_by.get(place).copied().unwrap_or(0);
-            if self.explains_rest(placed | omitted | 1 << place, next) {
+            let omitted = self.omitted_by.get(index).copied().unwrap_or(0);
+            if self.explains_rest(placed | omitted | 1 << index, next) {
                 return true;
             }
             if self.has_given_up() {
@@ -186,10 +194,10 @@ where
     fn place_reads(&mut self, mut placed: u64, state: &S::State) -> u64 {
         loop {
             let before = placed;
-            for place in set_bits(self.read_only & self.required & !placed) {
-                if self.may_be_next(place, placed) && self.step(place, state).is_some() {
-                    placed |= 1 << place;
-                    self.order.push(place);
+            for index in set_bits(self.read_only & self.required & !placed) {
+                if self.may_be_next(index, placed) && self.step(index, state).is_some() {
+                    placed |= 1 << index;
+                    self.order.push(index);
                 }
             }
             if placed == before {
@@ -198,12 +206,16 @@ where
         }
     }
 
-    fn may_be_next(&self, place: usize, placed: u64) -> bool {
-        self.before[place] & !placed == 0
+    fn is_optional(&self, index: usize) -> bool {
+        self.required >> index & 1 == 0
     }
 
-    fn step(&self, place: usize, state: &S::State) -> Option<S::State> {
-        let (call, returned) = (self.call_at)(place);
+    fn may_be_next(&self, index: usize, placed: u64) -> bool {
+        self.before[index] & !placed == 0
+    }
+
+    fn step(&self, index: usize, state: &S::State) -> Option<S::State> {
+        let (call, returned) = (self.call_at)(index);
         self.specification.step(state, call, returned)
     }
 }
@@ -226,22 +238,22 @@ impl Default for OpOrder {
 
 impl OpOrder {
     /// Appends an operation.
-    pub(crate) fn push(&mut self, place: usize) {
-        self.places[usize::from(self.length)] = place as u8;
+    pub(crate) fn push(&mut self, index: usize) {
+        self.places[usize::from(self.length)] = index as u8;
         self.length += 1;
     }
 
     /// Inserts an operation after `at` others.
-    pub(crate) fn insert(&mut self, at: usize, place: usize) {
+    pub(crate) fn insert(&mut self, at: usize, index: usize) {
         let length = usize::from(self.length);
         self.places.copy_within(at..length, at + 1);
-        self.places[at] = place as u8;
+        self.places[at] = index as u8;
         self.length += 1;
     }
 
     /// Removes an operation. Returns true if it was in the order.
-    pub(crate) fn remove(&mut self, place: usize) -> bool {
-        let Some(at) = self.places().position(|other| other == place) else {
+    pub(crate) fn remove(&mut self, index: usize) -> bool {
+        let Some(at) = self.places().position(|other| other == index) else {
             return false;
         };
         self.places
@@ -253,7 +265,7 @@ impl OpOrder {
     /// Returns the indices of the operations, in order.
     pub(crate) fn places(&self) -> impl DoubleEndedIterator<Item = usize> + ExactSizeIterator {
         let placed = &self.places[..usize::from(self.length)];
-        placed.iter().map(|place| usize::from(*place))
+        placed.iter().map(|index| usize::from(*index))
     }
 }
 
@@ -263,9 +275,9 @@ pub(crate) fn set_bits(mut set: u64) -> impl Iterator<Item = usize> {
         if set == 0 {
             return None;
         }
-        let place = set.trailing_zeros() as usize;
+        let index = set.trailing_zeros() as usize;
         set &= set - 1;
-        Some(place)
+        Some(index)
     })
 }
 

@@ -1,7 +1,10 @@
-//! Runs the checker of linearizability, and reports its result.
+//! Runs the checker of linearizability, and converts its result into the `CheckerReport` that all
+//! checkers share. There is one entry point for each form of history:
 //!
-//! Events are *tied* if a coarse clock gave them the same time. The reader of such a history
-//! guesses their order, and [`of_tied`] checks it without trusting that guess.
+//! - `check_order` takes an ordinary history.
+//! - `of_packed` takes a history in a compact form, which saves memory if it is long.
+//! - [`of_tied`] takes a history with *tied* events, to which a coarse clock gave the same time.
+//!   The parser of the file had to guess their order, and the check does not trust that guess.
 
 use tribunal_histories::transactions::Transactions;
 use tribunal_histories::{History, HistoryError, PackedHistory, Value};
@@ -30,7 +33,7 @@ pub(super) fn check_order(
     }
 }
 
-/// Checks linearizability with the engines for it, and never as transactions.
+/// Checks linearizability with its own algorithms (the *engines*), and never as transactions.
 fn search_order(
     history: &History,
     options: &Options,
@@ -72,7 +75,11 @@ pub struct TiedOrderReport {
     /// decided.
     pub is_guess_right: Option<bool>,
     /// True if each key is valid and all keys have one order together; `None` if that was not
-    /// decided. The history is linearizable only if the keys agree.
+    /// decided.
+    ///
+    /// With ties, valid keys do not imply a valid history. Tied operations of one process must keep
+    /// their order, even if they are on different keys. So one key may need process 1 to be ahead
+    /// of process 2, while another key needs the reverse.
     pub do_keys_agree: Option<bool>,
     /// For an invalid history, the process whose own order of operations probably shows the
     /// violation.
@@ -113,9 +120,13 @@ fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> Ch
 
     let describe = |witness: &Witness| {
         let mut text = witness.drawn_with_names(names).to_string();
-        match options.spec.model() {
-            Some(_) => text.extend(list_failing_keys(&judged)),
-            None => text.extend(describe_others(&judged)),
+        // With a model that the user supplied at run time, few keys get a counterexample, and some
+        // may stay undecided. So the text lists the failing keys, instead of the counterexamples.
+        let is_user_model = options.spec.model().is_some();
+        if is_user_model {
+            text.extend(list_failing_keys(&judged));
+        } else {
+            text.extend(list_other_counterexamples(&judged));
         }
         text
     };
@@ -123,8 +134,10 @@ fn order_report(judged: Report, options: &Options, names: ClientNames<'_>) -> Ch
 
     report.others = judged.others.iter().map(to_json).collect();
     report.broken = judged.broken;
-    // Every unknown verdict of this checker counts as limited, even if it names no resource.
+    // `limited` makes `tribunal verify` suggest another attempt, with higher limits or other
+    // engines. Set it for every unknown verdict, even if neither time nor memory ran out.
     report.limited = report.verdict == Conclusion::Unknown;
+    // `unordered` holds the counterexample as a typed value, in addition to its text and JSON.
     if let Verdict::Invalid(witness) = judged.verdict {
         report.unordered = Some(witness);
     }
@@ -178,11 +191,12 @@ fn check_as_transactions(
     Some(checked.report)
 }
 
-/// Returns a line that lists the failing keys of a model, unless the counterexample already shows
-/// the only one.
+/// Returns a line that lists the failing keys. Returns `None` if no key fails, or if the
+/// counterexample already shows the only key that can.
 fn list_failing_keys(judged: &Report) -> Option<String> {
     let (broken, undecided) = (judged.broken.len(), judged.undecided);
-    if broken == 0 || broken == 1 && undecided == 0 {
+    let is_already_shown = broken == 1 && undecided == 0;
+    if broken == 0 || is_already_shown {
         return None;
     }
 
@@ -202,7 +216,7 @@ fn list_failing_keys(judged: &Report) -> Option<String> {
 }
 
 /// Returns a line that names the other objects that are not linearizable, if there are any.
-fn describe_others(judged: &Report) -> Option<String> {
+fn list_other_counterexamples(judged: &Report) -> Option<String> {
     if judged.others.is_empty() {
         return None;
     }

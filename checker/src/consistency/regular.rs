@@ -10,9 +10,8 @@
 //!
 //! A write with unknown outcome never ends: it overlaps every read that ends after it began. So a
 //! safe register promises nothing after such a write. A successful cas is a write, and also a read
-//! that its own write does not overlap. A read need not identify its write.
-//!
-//! In this file, a *slot* is the number of one value of the key.
+//! that its own write does not overlap. A failed cas may count as a read of any value except the
+//! expected one (`RwKind::ReadOther`). Several writes may have the same value.
 //!
 //! For example, this history is regular, though the second read returns an older value than the
 //! first. If the write had ended before the second read began, it would not even be safe.
@@ -21,6 +20,11 @@
 //! |------------ write 1 ------------|
 //!    |- read 1 -|   |- read nil -|
 //! ```
+//!
+//! To check a read, take the writes that ended before it began, and among them the write W that
+//! began last. Every write that ended before W began is overwritten. So the read is regular if some
+//! write of its value began before the read ended, and had not ended when W began. `WriteIndex`
+//! finds both writes by binary search.
 
 use super::operations::{OpTable, RwKind, SessionOp, ValueId};
 use super::witness::Overwrite;
@@ -54,22 +58,23 @@ const INITIAL_OP: u32 = u32::MAX;
 #[derive(Clone, Copy)]
 struct TimedWrite {
     op: u32,
-    slot: ValueId,
+    value: ValueId,
     invoked: u64,
     completed: u64,
 }
 
-/// The two latest completions of writes to different slots.
+/// The times and values of two completions: the latest, and the latest with a different value. A
+/// failed cas needs the latest write of any value except one, and that is always one of these two.
 type LatestTwo = [Option<(u64, ValueId)>; 2];
 
-/// The writes to one key, sorted in three ways for binary searches.
+/// The writes to one key, sorted in three ways for binary searches. Each write is paired with a
+/// summary of its list up to and including that write.
 struct WriteIndex {
-    /// For each slot, its writes in order of invocation, each with the latest completion time so
-    /// far.
-    by_slot: Vec<Vec<(TimedWrite, u64)>>,
-    /// All writes in order of invocation, each with the two latest completions so far.
+    /// For each value, its writes in order of invocation. The summary is the latest completion.
+    by_value: Vec<Vec<(TimedWrite, u64)>>,
+    /// All writes in order of invocation.
     begun: Vec<(TimedWrite, LatestTwo)>,
-    /// The completed writes in order of completion, each with the write that began last so far.
+    /// The completed writes in order of completion. The summary is the write that began last.
     ended: Vec<(TimedWrite, TimedWrite)>,
 }
 
@@ -77,33 +82,35 @@ impl WriteIndex {
     fn new(ops: &OpTable<'_>) -> Self {
         let first = TimedWrite {
             op: INITIAL_OP,
-            slot: ops.initial[0],
+            value: ops.initial[0],
             invoked: BEGINNING,
             completed: BEGINNING,
         };
         let written = (0..).zip(&ops.list).filter_map(|(number, op)| {
             Some(TimedWrite {
                 op: number,
-                slot: op.kind.writes()?,
+                value: op.kind.writes()?,
                 invoked: op.invoked + 1,
                 completed: op.completed.map_or(NEVER, |at| at + 1),
             })
         });
         let all: Vec<TimedWrite> = std::iter::once(first).chain(written).collect();
 
-        let mut by_slot: Vec<Vec<(TimedWrite, u64)>> = vec![Vec::new(); ops.key_of.len()];
+        // Values are numbered from 0, and `key_of` has one entry for each.
+        let value_count = ops.key_of.len();
+        let mut by_value: Vec<Vec<(TimedWrite, u64)>> = vec![Vec::new(); value_count];
         let mut latest = [None; 2];
         let mut begun = Vec::with_capacity(all.len());
         for &write in &all {
-            let list = &mut by_slot[write.slot as usize];
-            let before = list.last().map_or(BEGINNING, |last| last.1);
+            let list = &mut by_value[write.value as usize];
+            let before = list.last().map_or(BEGINNING, |&(_, completed)| completed);
             list.push((write, before.max(write.completed)));
-            latest = add_latest(latest, (write.completed, write.slot));
+            latest = add_latest(latest, (write.completed, write.value));
             begun.push((write, latest));
         }
 
         WriteIndex {
-            by_slot,
+            by_value,
             begun,
             ended: Self::by_completion(first, &all[1..]),
         }
@@ -129,7 +136,8 @@ impl WriteIndex {
     /// Returns the write that began last among those that ended before `op` began.
     fn last_before(&self, op: &SessionOp) -> Option<TimedWrite> {
         let count = self.ended_before(op);
-        Some(self.ended[count.checked_sub(1)?].1)
+        let (_, began_last) = self.ended[count.checked_sub(1)?];
+        Some(began_last)
     }
 
     /// Counts the writes that ended before `op` began.
@@ -157,31 +165,32 @@ impl WriteIndex {
             }
         }
 
-        // `least` is the earliest time at which the read's write may have ended. A write that ended
-        // before that was overwritten before the read began.
-        let least = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
+        // A write that ended before this time was overwritten before the read began.
+        let earliest_end = self.last_before(op).map_or(BEGINNING, |last| last.invoked);
         match op.kind {
             RwKind::Write(_) => true,
             // This cas must not count its own write, so scan the list instead of using its running
             // maximum.
             RwKind::Cas { from, to } if from == to => {
-                let mut list = self.by_slot[from as usize].iter().map(|(write, _)| write);
-                list.any(|it| it.op != number && has_begun(it) && it.completed >= least)
+                let mut list = self.by_value[from as usize].iter().map(|(write, _)| write);
+                list.any(|it| it.op != number && has_begun(it) && it.completed >= earliest_end)
             }
-            RwKind::Read(slot) | RwKind::Cas { from: slot, .. } => {
+            RwKind::Read(value) | RwKind::Cas { from: value, .. } => {
                 // Some write of the value must have begun in time, and must not have been
                 // overwritten.
-                let list = &self.by_slot[slot as usize];
+                let list = &self.by_value[value as usize];
                 let begun = list.partition_point(|(write, _)| has_begun(write));
-                begun > 0 && list[begun - 1].1 >= least
+                let last = list[..begun].last();
+                last.is_some_and(|&(_, latest_completion)| latest_completion >= earliest_end)
             }
-            RwKind::ReadOther(slot) => {
+            RwKind::ReadOther(value) => {
                 // A failed cas needs such a write of any other value. Of the two latest, at most
                 // one has the expected value.
                 let begun = self.begun.partition_point(|(write, _)| has_begun(write));
-                let latest = self.begun[begun - 1].1.into_iter().flatten();
-                let mut others = latest.filter(|(_, other)| *other != slot);
-                others.any(|(completed, _)| completed >= least)
+                let (_, latest_two) = self.begun[begun - 1];
+                let latest = latest_two.into_iter().flatten();
+                let mut others = latest.filter(|(_, other)| *other != value);
+                others.any(|(completed, _)| completed >= earliest_end)
             }
         }
     }
@@ -189,8 +198,10 @@ impl WriteIndex {
     /// Finds a write that `op` may have returned, and a write that overwrote it before `op` began.
     fn find_overwrite(&self, op: &SessionOp) -> Overwrite {
         let completed = op.completed.map_or(NEVER, |at| at + 1);
-        let source = op.kind.reads().and_then(|slot| {
-            let writes = self.by_slot[slot as usize].iter().map(|(write, _)| *write);
+        let source = op.kind.reads().and_then(|value| {
+            let writes = self.by_value[value as usize]
+                .iter()
+                .map(|(write, _)| *write);
             let begun = writes.filter(|it| it.invoked < completed && it.op != INITIAL_OP);
             begun.max_by_key(|write| write.completed)
         });
@@ -203,15 +214,20 @@ impl WriteIndex {
     }
 }
 
-/// Adds a completion to the two latest ones, which must stay on different slots.
+/// Adds a completion to the two latest ones, and keeps their values different.
 fn add_latest([first, second]: LatestTwo, new: (u64, ValueId)) -> LatestTwo {
-    let is_same = |latest: Option<(u64, ValueId)>| latest.is_some_and(|(_, slot)| slot == new.1);
-    if is_same(first) {
+    let (_, new_value) = new;
+    let has_new_value =
+        |latest: Option<(u64, ValueId)>| latest.is_some_and(|(_, value)| value == new_value);
+    // With the value of `first`, the new completion competes only with `first`.
+    if has_new_value(first) {
         return [first.max(Some(new)), second];
     }
 
+    // Otherwise it competes with `second`. Both differ from the value of `first`, so the winner
+    // does too. If the new completion is the latest of all, it moves to the front.
     let second = second.max(Some(new));
-    if second > first && is_same(second) {
+    if second > first && has_new_value(second) {
         [second, first]
     } else {
         [first, second]

@@ -18,20 +18,27 @@
 //! Otherwise, a client that wrote 1 and then 2 could read 1 and still satisfy read-your-writes, and
 //! a client that read 2 and then 1 would satisfy monotonic-reads.
 //!
-//! A single read reveals one value of one key, and nothing about other writes that it sees. It
-//! could always be said to see the earlier writes that the last two guarantees require, so no
-//! history could break them. Here, they therefore include monotonic-reads, as for a client that
-//! stays with one server.
+//! Here, monotonic-writes and writes-follow-reads also include monotonic-reads, as for a client
+//! that stays with one server. Otherwise no history could break them. Take this history:
+//!
+//! ```text
+//! session 1: write x=1, write y=1
+//! session 2: read y=1, read x=nil
+//! ```
+//!
+//! Monotonic-writes demands that the read of y also sees `x=1`. That read reveals nothing about x,
+//! so it cannot disprove this. The violation shows only if the read of x must see at least as much.
 //!
 //! All four together are `causal-convergence`. If values are distinct, each guarantee can be
 //! decided exactly. Take for each read the minimal set that it must see. A write in this set to the
 //! read's key comes before the write that the read returned. There is an order exactly if this
 //! relation has no cycle together with the guarantee's own rules.
 //!
-//! A *node* here is a read or a write, as a vertex of the graph of ordering constraints. A cas has
-//! two nodes: its read and its write.
-//!
-//! For example, this history violates read-your-writes and keeps the other three guarantees:
+//! So each check builds a graph of "comes before", and looks for a cycle. A *node* is a read or a
+//! write, as a vertex of this graph. A cas has two nodes: its read and its write. The *source* of a
+//! read is the write that it returned, or `None` for the initial value. A read of the initial value
+//! that must see a write to its key is a violation even without a cycle. For example, this history
+//! violates read-your-writes, and keeps the other three guarantees:
 //!
 //! ```text
 //! session 1: write x=1, read x=nil
@@ -62,12 +69,16 @@ pub(super) enum EarlyExit {
 
 pub(super) type PatternResult = Result<(), EarlyExit>;
 
-/// The kind of node that shows that a write was seen.
+/// Says which writes a read must see, given the nodes that come before it in the graph.
+///
+/// `check_arbitration` describes these nodes by a count for each session. That works only for a
+/// kind of node that the graph chains in the order of its session. The graph of monotonic-writes
+/// chains the writes. The graph of writes-follow-reads does not, but it chains the reads.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum SeenVia {
-    /// The writes themselves.
+    /// The writes among those nodes.
     Writes,
-    /// The reads that returned them.
+    /// The sources of the reads among those nodes.
     Reads,
 }
 
@@ -130,7 +141,7 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
             };
             let Some(last) = own.last() else { continue };
 
-            graph.add(last.prefix, number, Reason::Session);
+            graph.add(last.so_far, number, Reason::Session);
             let Some(source) = source else {
                 return Err(EarlyExit::Broken(Pattern::Initial(
                     graph, last.node, number,
@@ -149,19 +160,19 @@ pub(super) fn read_your_writes(sources: &ReadsFrom) -> PatternResult {
 /// One of a session's writes to a key.
 struct OwnWrite {
     node: u32,
-    /// An auxiliary vertex that follows this write and all earlier ones, so that one edge can
-    /// represent all of them.
-    prefix: u32,
+    /// An auxiliary vertex that follows this write and the session's earlier writes to the key. A
+    /// read needs an edge from each of them, and one edge from this vertex represents them all.
+    so_far: u32,
 }
 
 impl OwnWrite {
     fn add(graph: &mut OpGraph, node: u32, previous: Option<&OwnWrite>) -> Self {
-        let prefix = graph.add_vertex();
-        graph.add(node, prefix, Reason::Session);
+        let so_far = graph.add_vertex();
+        graph.add(node, so_far, Reason::Session);
         if let Some(previous) = previous {
-            graph.add(previous.prefix, prefix, Reason::Session);
+            graph.add(previous.so_far, so_far, Reason::Session);
         }
-        OwnWrite { node, prefix }
+        OwnWrite { node, so_far }
     }
 }
 
@@ -171,10 +182,12 @@ fn all_except(own: &[OwnWrite], source: u32) -> impl Iterator<Item = u32> {
         Some(place) => (&own[..place], &own[place + 1..]),
         None => (own, &[][..]),
     };
-    let earlier = earlier.last().map(|write| write.prefix);
+    let earlier = earlier.last().map(|write| write.so_far);
     later.iter().map(|write| write.node).chain(earlier)
 }
 
+/// Checks that a session that has seen a write also sees the earlier writes of that write's
+/// session.
 pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let mut graph = read_from(sources);
     // Chain each session's writes, and separately its reads.
@@ -184,6 +197,7 @@ pub(super) fn monotonic_writes(sources: &ReadsFrom, budget: &Budget<'_>) -> Patt
     check_arbitration(sources, graph, SeenVia::Writes, budget)
 }
 
+/// Checks that a session that has seen a write also sees everything that the writer had read.
 pub(super) fn writes_follow_reads(sources: &ReadsFrom, budget: &Budget<'_>) -> PatternResult {
     let mut graph = read_from(sources);
     // Order each operation after the latest read of its session.
@@ -217,17 +231,18 @@ pub(super) fn read_from(sources: &ReadsFrom) -> OpGraph {
 pub(super) fn check_arbitration(
     sources: &ReadsFrom,
     mut graph: OpGraph,
-    shows: SeenVia,
+    seen_via: SeenVia,
     budget: &Budget<'_>,
 ) -> PatternResult {
-    // A node's vector clock counts, for each session, the nodes of the kind `shows` that precede it
-    // in `graph`. `places` indexes the same nodes by key.
-    let clocks = Clocks::new(sources, &graph, &|node| shows.includes(node), budget)?;
-    let places = KeyPositions::new(sources, &|node| shows.includes(node));
+    // A node's vector clock counts, for each session, the nodes of the kind `seen_via` that precede
+    // it in `graph`. `places` indexes the same nodes by key.
+    let clocks = Clocks::new(sources, &graph, &|node| seen_via.includes(node), budget)?;
+    let places = KeyPositions::new(sources, &|node| seen_via.includes(node));
     for (read, source) in sources.reads() {
         if !budget.allows_move(|| clocks.bytes()) {
             return Err(EarlyExit::Limit);
         }
+        // The source must be the last visible write to the key, so it follows all the others.
         for write in last_seen(sources, &clocks, &places, read) {
             match source {
                 None => return Err(EarlyExit::Broken(Pattern::Initial(graph, write, read))),
@@ -249,7 +264,7 @@ fn add_own_writes(sources: &ReadsFrom, graph: &mut OpGraph) {
     });
 }
 
-/// Adds the order of each session among its nodes of the same `group`.
+/// Chains the nodes of each session that are in the same `group`. Skips the nodes without a group.
 fn add_session_order(sources: &ReadsFrom, graph: &mut OpGraph, group: fn(OpNode) -> Option<u32>) {
     for nodes in &sources.sessions {
         let mut last: FxHashMap<u32, u32> = FxHashMap::default();
@@ -262,7 +277,8 @@ fn add_session_order(sources: &ReadsFrom, graph: &mut OpGraph, group: fn(OpNode)
     }
 }
 
-/// Returns, for each session, the last write to the key of `read` that `read` must see.
+/// Returns, for each session, the last write to the key of `read` that `read` must see. A *place*
+/// is the position of a node in its session.
 pub(super) fn last_seen(
     sources: &ReadsFrom,
     clocks: &Clocks,

@@ -17,7 +17,7 @@
 //! the read and its write. The smallest k is 3.
 //!
 //! A *move* of a search places one write in its order. An operation is *needed* if every order must
-//! contain it. A *slot* is a pair of a key and a value, identified by a number.
+//! contain it. The *source* of a read is the write that it returned.
 
 use std::fmt;
 
@@ -104,8 +104,7 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
 
     // The stalest key decides.
     for part in &history.by_key() {
-        // Stop when the time is up. The 0 is the memory in use.
-        if !budget.allows(0) {
+        if !has_time(budget) {
             // The unchecked keys could be staler, so no upper bound is known.
             all.staleness.at_most = None;
             break;
@@ -125,6 +124,12 @@ pub(super) fn measure(history: &OpTable<'_>, is_atomic: bool, budget: &Budget<'_
         all.staleness.at_most = None;
     }
     all
+}
+
+/// Returns whether the budget has time left. The searches account for their memory themselves, so
+/// this reports 0 bytes.
+fn has_time(budget: &Budget<'_>) -> bool {
+    budget.allows(0)
 }
 
 /// A read and the write that it returned, as positions among the operations of a search.
@@ -171,7 +176,8 @@ impl<'a> KeyStaleness<'a> {
         }
     }
 
-    /// Narrows the bounds in rounds, so that one hard search cannot use up the budget.
+    /// Narrows the bounds until they meet, or the budget runs out. Each pass gives every search a
+    /// limited number of moves, so that one hard search cannot use up the budget.
     fn measure(&self, budget: &Budget<'_>) -> StaleBounds {
         if let Some(op) = self.impossible {
             let proof = witness::thin_air_or_early(self.history, Property::KAtomicity, op);
@@ -180,13 +186,13 @@ impl<'a> KeyStaleness<'a> {
 
         let (mut least, mut proof) = self.lower_bound(budget);
         let mut most = None;
-        let mut moves = MOVES_IN_FIRST_ROUND;
+        let mut moves = MOVES_IN_FIRST_PASS;
+        let bytes_outside_search = 0;
         loop {
-            // Any order gives an upper bound.
+            // Any order gives an upper bound, so first search without a limit on k.
             if most.is_none() {
                 let mut search = self.search(usize::MAX);
-                // The 0 says that no memory is held outside the search.
-                match search.run(moves, 0, budget) {
+                match search.run(moves, bytes_outside_search, budget) {
                     StaleStatus::Found(stale) => most = Some(stale.max(least)),
                     StaleStatus::Refuted => {
                         return StaleBounds::unbounded(no_order_witness(&search, None));
@@ -195,12 +201,13 @@ impl<'a> KeyStaleness<'a> {
                 }
             }
 
-            // Try each k between the bounds. A refutation raises the lower bound only if k is that
-            // bound.
+            // Try each k between the bounds. The lower bound rises only one step at a time. If the
+            // search for `least` runs out of moves, refutations of a larger k are ignored, and the
+            // next pass tries `least` again.
             let mut k = least;
-            while most.is_none_or(|most| k < most) && k <= self.ops.len() && budget.allows(0) {
+            while most.is_none_or(|most| k < most) && k <= self.ops.len() && has_time(budget) {
                 let mut search = self.search(k);
-                match search.run(moves, 0, budget) {
+                match search.run(moves, bytes_outside_search, budget) {
                     StaleStatus::Found(_) => most = Some(k),
                     StaleStatus::Refuted if k == least => {
                         least += 1;
@@ -211,7 +218,7 @@ impl<'a> KeyStaleness<'a> {
                 k += 1;
             }
 
-            if most == Some(least) || !budget.allows(0) || moves == u64::MAX {
+            if most == Some(least) || !has_time(budget) || moves == u64::MAX {
                 let staleness = Staleness::between(Some(least), most);
                 return StaleBounds { staleness, proof };
             }
@@ -234,7 +241,7 @@ impl<'a> KeyStaleness<'a> {
         let mut least = 1;
         let mut proof = None;
         for &ReadWithSource { read, source } in &self.sources {
-            if !budget.allows(0) {
+            if !has_time(budget) {
                 break;
             }
             let read = &self.ops[read];
@@ -258,12 +265,14 @@ impl<'a> KeyStaleness<'a> {
     }
 }
 
-/// Marks each write that a read returned as required, and makes it end no later than that read.
+/// Marks each write that a read returned as needed, and makes it end no later than that read.
+///
+/// A cas is both a write and a read. So if a cas is shortened, its own source may have to be
+/// shortened too, and the loop repeats until nothing changes.
 fn shorten_writes(ops: &mut [SearchOp], sources: &[ReadWithSource]) {
     loop {
         let mut has_changed = false;
-        // Visit late reads first, so that a chain of cas operations with unknown outcome is
-        // shortened from its end.
+        // Changes spread towards the past, so visit the late reads first.
         for &ReadWithSource { read, source } in sources.iter().rev() {
             let Some(source) = source else { continue };
             let end = ops[read].completed;
@@ -292,27 +301,28 @@ fn without_unseen_writes(
     ops: &[SearchOp],
     sources: &mut [ReadWithSource],
 ) -> Vec<SearchOp> {
-    // `key_of` has one entry for each slot.
-    let mut is_read = vec![false; history.key_of.len()];
-    for slot in ops.iter().filter_map(|op| op.kind.reads()) {
-        is_read[slot as usize] = true;
+    // Values are numbered from 0, and `key_of` has one entry for each.
+    let value_count = history.key_of.len();
+    let mut is_read = vec![false; value_count];
+    for value_id in ops.iter().filter_map(|op| op.kind.reads()) {
+        is_read[value_id as usize] = true;
     }
     // A failed cas may have seen any value.
     let has_failed_cas = ops.iter().any(|op| matches!(op.kind, RwKind::ReadOther(_)));
-    let is_seen = |slot| has_failed_cas || is_read[slot as usize];
+    let is_seen = |value_id| has_failed_cas || is_read[value_id as usize];
 
-    let mut places = vec![0; ops.len()];
+    let mut new_index = vec![0; ops.len()];
     let mut kept = Vec::with_capacity(ops.len());
     for (place, op) in ops.iter().enumerate() {
-        places[place] = kept.len();
+        new_index[place] = kept.len();
         if op.needed || op.kind.writes().is_none_or(is_seen) {
             kept.push(*op);
         }
     }
 
     for ReadWithSource { read, source } in sources {
-        *read = places[*read];
-        *source = source.map(|source| places[source]);
+        *read = new_index[*read];
+        *source = source.map(|source| new_index[source]);
     }
     kept
 }
@@ -395,8 +405,9 @@ impl Precedence for RealTime<'_> {
         self.reached.pop();
     }
 
-    /// Encodes the placed operations as the highest placed index, followed by the unplaced
-    /// operations below it.
+    /// Appends numbers that identify the set of placed operations, so that the search can recognise
+    /// a set that it has tried before. They are the end of the range that contains all placed
+    /// operations, and then the unplaced operations in that range.
     fn write_state(&self, row: &mut Vec<u32>) {
         let last = self.reached.last().copied().unwrap_or(0);
         row.push(last);
@@ -404,8 +415,8 @@ impl Precedence for RealTime<'_> {
     }
 }
 
-/// The number of moves of each search in the first round. Each later round has eight times more.
-const MOVES_IN_FIRST_ROUND: u64 = 1 << 14;
+/// The number of moves of each search in the first pass. Each later pass has eight times more.
+const MOVES_IN_FIRST_PASS: u64 = 1 << 14;
 
 #[cfg(test)]
 mod tests {

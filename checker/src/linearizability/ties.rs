@@ -5,16 +5,28 @@
 //! process made both. The calls of one process are a *session*. A *tick* is a run of events with
 //! the same time.
 //!
+//! ```text
+//! process A: write 1, read -> 2     all in one tick
+//! process B: write 2
+//! ```
+//!
+//! The guessed order may be `write 2`, `write 1`, `read -> 2`, which is not linearizable. But the
+//! *proved* order only puts A's write before A's read. So `write 2` may come between them, and the
+//! key is valid.
+//!
 //! Calls on other keys prove no more about this key. If a chain of them orders two of its calls,
 //! then either the chain stays in one session, or the times order those two calls too.
 //!
-//! Three checks take turns:
+//! The ordinary checker of a key (`KeyChecker`) is fast, but knows only intervals, not sessions. So
+//! three checks take turns. A turn is measured in *moves*: decisions of a search, such as to put a
+//! call next.
 //!
-//! | check | its order | can show |
-//! |---|---|---|
-//! | the usual engines | the guessed order, which is stricter | valid |
-//! | [`SessionSearch`] | the proved order | valid or invalid |
-//! | the usual engines, if that search is stuck | the times, and the session at which it is stuck | invalid |
+//! 1. `KeyChecker` checks the guessed order. That order is stricter than the proved one, so this
+//!    can only show that the key is valid.
+//! 2. [`SessionSearch`] checks the proved order, and can show either verdict.
+//! 3. If that search is stuck at a call, `KeyChecker` checks the times together with the order of
+//!    only that call's session, which intervals can express. That is weaker than the proved order,
+//!    so this can only show that the key is invalid.
 //!
 //! Unlike an order of intervals, the proved order is not local: each key may have an order, while
 //! all keys together have none. [`joint`] decides that.
@@ -34,7 +46,12 @@ use super::engines::search::SearchStatus;
 use super::engines::sessions::{NONE, SessionCalls, SessionSearch};
 use super::limiter::{Limiter, MayRun};
 
+/// The number of moves that each check makes before the next one has its turn.
 const MOVES_IN_TURN: u64 = 1 << 12;
+
+/// The indices of the first and the third check in `TiedCheck::bytes_of_engines`.
+const GUESS: usize = 0;
+const ONE_SESSION: usize = 1;
 
 /// The number of moves without a longer order after which the search counts as stuck. A longer key
 /// gets one move for each call, so that the third check never takes most of the time.
@@ -56,15 +73,18 @@ pub(crate) struct TiedCheck {
     guessed: Vec<Call>,
     /// The calls, each widened to cover all of its first and its last tick.
     proved: Arc<SessionCalls>,
+    /// The process of each call.
     processes: Vec<u64>,
     ticks: Arc<Ticks>,
 
     /// The check of the guessed order; `None` once that is refuted.
     guess: Option<KeyChecker>,
+    /// The check of the proved order; `None` before its first turn.
     search: Option<SessionSearch>,
     /// The check of the times and one session's order, with that session's process.
     one_session: Option<(u64, KeyChecker)>,
     tried_sessions: FxHashSet<u64>,
+    /// The number of moves since `search` last found a longer order.
     moves_without_gain: u64,
     /// The last known sizes of `guess` and `one_session`.
     bytes_of_engines: [usize; 2],
@@ -112,7 +132,8 @@ impl Ticks {
         let mut previous = None;
         for (place, time) in events {
             // Skip an event whose time differs from the previous event's.
-            let Some((before, _)) = previous.replace((place, time)).filter(|it| it.1 == time)
+            let earlier = previous.replace((place, time));
+            let Some((before, _)) = earlier.filter(|&(_, earlier_time)| earlier_time == time)
             else {
                 continue;
             };
@@ -133,6 +154,7 @@ impl Ticks {
         tick.copied().unwrap_or((place, place))
     }
 
+    /// Extends a call to the edges of its ticks, so that it overlaps all other calls in them.
     fn widen(&self, call: Call) -> Call {
         Call {
             invoked: self.around(call.invoked).0,
@@ -158,7 +180,7 @@ impl Ticks {
     }
 
     /// Estimates where each call ended, assuming that each process spread its calls evenly over
-    /// their tick.
+    /// their tick. `SessionSearch` tries the calls with the earliest estimates first.
     fn likely_positions(&self, proved: &SessionCalls) -> Vec<u32> {
         let SessionCalls { calls, previous } = proved;
         let in_same_tick = |call: usize| {
@@ -168,23 +190,25 @@ impl Ticks {
 
         // For each call, find its rank among the calls of its process that end in its tick, and the
         // count of those calls.
-        let mut numbers = vec![(1, 1); calls.len()];
+        let mut rank_and_count = vec![(1, 1); calls.len()];
         for call in 0..calls.len() {
             if let Some(before) = in_same_tick(call) {
-                numbers[call] = (numbers[before].0 + 1, numbers[before].0 + 1);
+                let (rank_before, _) = rank_and_count[before];
+                rank_and_count[call] = (rank_before + 1, rank_before + 1);
             }
         }
+        // Only the last call of a process in a tick has the right count, so copy it backwards.
         for call in (0..calls.len()).rev() {
             if let Some(before) = in_same_tick(call) {
-                numbers[before].1 = numbers[call].1;
+                rank_and_count[before].1 = rank_and_count[call].1;
             }
         }
 
-        let position = |(call, (number, count)): (&Call, (u64, u64))| {
+        let position = |(call, (rank, count)): (&Call, (u64, u64))| {
             let (first, last) = self.around(call.completed);
-            first + (u64::from(last - first) * number / (count + 1)) as u32
+            first + (u64::from(last - first) * rank / (count + 1)) as u32
         };
-        calls.iter().zip(numbers).map(position).collect()
+        calls.iter().zip(rank_and_count).map(position).collect()
     }
 }
 
@@ -220,6 +244,8 @@ impl TiedCheck {
         }
     }
 
+    /// Continues the checks for about `moves` moves each, while `may_run` accepts the memory in
+    /// use.
     pub(crate) fn run(&mut self, mut moves: u64, may_run: &mut MayRun<'_>) -> SearchStatus {
         while moves > 0 && !self.is_exhausted() && may_run(self.bytes()) {
             let turn = moves.min(MOVES_IN_TURN);
@@ -271,7 +297,7 @@ impl TiedCheck {
             return false;
         };
 
-        match self.run_engines(0, &mut guess, turn, may_run) {
+        match self.run_engines(GUESS, &mut guess, turn, may_run) {
             SearchStatus::Paused => self.guess = Some(guess),
             SearchStatus::Refuted => self.result.is_guess_right = Some(false),
             SearchStatus::Explained => {
@@ -292,10 +318,10 @@ impl TiedCheck {
             )
         });
 
-        let reached = search.reach();
+        let reached = search.longest_order_len();
         let mut limiter = Limiter::new(may_run, &*self.object.steps, self.bytes());
         let status = search.run(turn, &mut limiter);
-        if search.reach() > reached {
+        if search.longest_order_len() > reached {
             self.moves_without_gain = 0;
         } else {
             self.moves_without_gain += turn;
@@ -324,12 +350,12 @@ impl TiedCheck {
             return false;
         };
 
-        match self.run_engines(1, &mut checker, turn, may_run) {
+        match self.run_engines(ONE_SESSION, &mut checker, turn, may_run) {
             SearchStatus::Paused => self.one_session = Some((process, checker)),
             SearchStatus::Explained => {
-                // This order ignores the other sessions, so it proves nothing. But it can guide a
-                // search that does not know which states later calls need, as for any object that
-                // is not a register.
+                // This order ignores the other sessions, so it proves nothing. But it can guide the
+                // search. That helps if the search cannot look ahead to the states that later calls
+                // need, which it can do only for registers.
                 let is_blind = self.search.as_ref().is_some_and(|it| !it.looks_ahead());
                 if let Some(order) = checker.order().filter(|_| is_blind) {
                     self.follow(&order);
@@ -385,10 +411,10 @@ impl TiedCheck {
         may_run: &mut MayRun<'_>,
     ) -> SearchStatus {
         self.bytes_of_engines[which] = 0;
-        let (beside, mut own) = (self.bytes(), 0);
+        let (bytes_of_others, mut own) = (self.bytes(), 0);
         let status = checker.decide(turn, &mut |bytes| {
             own = bytes;
-            may_run(beside + bytes)
+            may_run(bytes_of_others + bytes)
         });
 
         if status == SearchStatus::Paused {

@@ -1,21 +1,24 @@
-//! Guesses the part of a response that a model asks for, if the outcome of the operation is
-//! unknown. A model asks by replying to a step with the path of that part, and is then called again
-//! with its value.
+//! Guesses a value that the server chose, if the response that contained it was lost.
 //!
-//! The server chose a value, and no client received it. If a later operation saw that value, it is
-//! in the history of the key. Otherwise, any value will do that differs from all others and has the
-//! same position in their order. Such unseen values are called *gaps*.
+//! A user's model cannot predict such a value. For example, `create()` returns `{"id": 3}`. The
+//! model then asks the checker for that *part* of the response, by its path `["id"]`. If the call
+//! timed out, there is no response to take it from, so the checker tries the model with several
+//! guesses:
 //!
-//! Each guess is one more possible state. So a search first leaves out the values that other
-//! operations have received. Only if that refutes the key does it try all values, and then only
-//! those up to the point of the refutation.
+//! - *Seen* values. If a later operation saw the id, it is somewhere in the history of the key.
+//! - *Gaps*: unseen values just above the seen ones. If no operation saw the id, then only its
+//!   position among the others can matter, for example if ids must grow.
+//! - A *fresh* value, far above all others and not yet in the model's state.
 //!
-//! For example, `create()` returns an id. One call returned 3, a second timed out, and a later
-//! `list()` returned `[3, 7]`. The guesses for the second call are 7, which was seen and which no
-//! other `create()` returned, and the unseen numbers right above 0, 3 and 7.
+//! Suppose that one `create()` returned 3, a second timed out, and a later `list()` returned `[3,
+//! 7]`. The guesses for the second call include 7, and the gaps right above 0, 3 and 7.
 //!
-//! Calls with the same arguments and response form a *class*, and share its number. The classes of
-//! a key are numbered as they first occur.
+//! Each guess is one more possible state. So the first search is *quick*: it leaves out the values
+//! that other updates returned, like the 3. If that refutes the key, a *thorough* search adds every
+//! value that had occurred by the point of the refutation.
+//!
+//! Calls with the same arguments and response form a *class*. The classes of a key are numbered as
+//! they first occur, so that point is given as a count of classes.
 
 use std::collections::BTreeSet;
 use std::mem::{Discriminant, discriminant};
@@ -37,16 +40,18 @@ const SAMPLES_MAX: usize = 64;
 /// more unknown outcomes.
 const GAP_WIDTH: i64 = 8;
 
-/// The distance of made-up numbers from real ones. It gives them enough digits to be found in the
-/// text of a state.
+/// The distance of fresh numbers from real ones. A number counts as fresh if the text of the state
+/// does not contain its digits. A short number would often be found there by chance.
 const FAR: i64 = 1_000_000;
 
 /// The effort that the steps of a key spend on guesses, and on checking the model.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Scrutiny {
-    /// Until a first refutation, the guesses leave out values that other operations have received.
+    /// Until a first refutation, the guesses leave out values that other updates have returned.
     Quick,
-    /// Every value of the first `classes` is guessed, and every reply of the model is confirmed.
+    /// The guesses include every value in the first `classes` classes, which had begun by the point
+    /// of the refutation. The model must also give each reply twice, to show that it is
+    /// deterministic.
     Thorough { classes: usize },
 }
 
@@ -89,7 +94,7 @@ impl AnswerSamples {
 pub(super) struct Guesses {
     /// The values that occur in the history.
     pub(super) seen: BTreeSet<Value>,
-    /// The unseen values, with one entry for each form that the part may have.
+    /// The gaps, with one entry for each form that the part may have.
     pub(super) gaps: Vec<Gaps>,
 }
 
@@ -123,8 +128,9 @@ impl Form {
 }
 
 impl Guesses {
-    /// Returns, for each form, a value above all others that the state does not contain.
-    pub(super) fn made_up(&self, state: &ModelState) -> Vec<Value> {
+    /// Returns, for each form, a value above all others that the state does not contain. The state
+    /// is opaque to the checker, so this searches its JSON text.
+    pub(super) fn fresh_values(&self, state: &ModelState) -> Vec<Value> {
         let mut values = Vec::new();
         for Gaps { form, ascending } in &self.gaps {
             let mut candidates =
@@ -174,13 +180,13 @@ impl<'a> PartSamples<'a> {
 
 /// The numbers and strings in the history of one key.
 pub(super) struct KeyValues {
-    /// The values that appeared in a response before any argument, so the server made them up.
+    /// The values that appeared in a response before any argument, so the server chose them.
     from_server: BTreeSet<Value>,
     all: BTreeSet<Value>,
     /// The responses of the operations that may change the state.
     change_answers: Vec<Arc<Value>>,
-    /// A cache of the guesses for each question.
-    known: Mutex<FxHashMap<Question, Option<Arc<Guesses>>>>,
+    /// The guesses for each question so far.
+    cache: Mutex<FxHashMap<Question, Option<Arc<Guesses>>>>,
 }
 
 impl KeyValues {
@@ -197,6 +203,7 @@ impl KeyValues {
             };
             let new_atoms = atoms(answer).into_iter();
             from_server.extend(new_atoms.filter(|atom| !from_clients.contains(atom)));
+            // A class that does not complete is the copy of a call for the time while it is open.
             if class.completes && !model.operations()[class.call.operation].access.is_read() {
                 change_answers.push(Arc::clone(answer));
             }
@@ -206,7 +213,7 @@ impl KeyValues {
             all: from_clients.union(&from_server).cloned().collect(),
             from_server,
             change_answers,
-            known: Mutex::default(),
+            cache: Mutex::default(),
         }
     }
 
@@ -218,8 +225,8 @@ impl KeyValues {
         samples: &BTreeSet<Value>,
         classes: &[ClassKey],
     ) -> Option<Arc<Guesses>> {
-        let mut known = self.known.lock();
-        let guesses = known.entry(question).or_insert_with_key(|question| {
+        let mut cache = self.cache.lock();
+        let guesses = cache.entry(question).or_insert_with_key(|question| {
             self.find_guesses(question, samples, classes).map(Arc::new)
         });
         guesses.clone()
@@ -239,17 +246,18 @@ impl KeyValues {
         let mut seen = self.seen_values(question, classes);
         seen.retain(|value| parts.allow_type_of(value));
 
-        // A gap must differ from the `known` values. A quick search excludes all values from the
-        // server. A thorough one excludes only those that it tries anyway. So a value that was
-        // returned only after the thorough classes can be a gap, because the refuted calls have not
-        // seen it.
-        let known = match question.scrutiny {
+        // Some gaps coincide with real values: 4 is just above 3, and another call may have
+        // returned it. A quick search takes no value from the server as a gap. A thorough search
+        // must keep the 4 if it was returned only after the point of the refutation. It was still
+        // unused until then, and `seen` may lack it. So that search excludes only the values that
+        // it tries anyway.
+        let excluded = match question.scrutiny {
             Scrutiny::Quick => &self.from_server,
             Scrutiny::Thorough { .. } => &seen,
         };
         let mut gaps = self.gaps_by_form(&parts, question.scrutiny);
         gaps.retain_mut(|Gaps { ascending, .. }| {
-            ascending.retain(|value| !known.contains(value));
+            ascending.retain(|value| !excluded.contains(value));
             ascending
                 .first()
                 .is_some_and(|value| parts.allow_type_of(value))
@@ -258,7 +266,8 @@ impl KeyValues {
     }
 
     /// Returns the values of the history to try: nil, the booleans, the server's values that no
-    /// change returned as this part, and all values of the thorough classes.
+    /// change returned as this part, and, in a thorough search, all values up to the point of the
+    /// refutation.
     fn seen_values(&self, question: &Question, classes: &[ClassKey]) -> BTreeSet<Value> {
         let mut seen = BTreeSet::from([Value::Null, Value::Bool(false), Value::Bool(true)]);
 
@@ -352,7 +361,8 @@ impl KeyValues {
     }
 }
 
-/// Returns the type of a value. All numbers count as one type.
+/// Returns the type of a value. All numbers count as one type, including the *wide* ones: fractions
+/// and large integers, which `Value` stores as text.
 fn type_of(value: &Value) -> Discriminant<Value> {
     match value.as_wide_number() {
         Some(_) => discriminant(&Value::Int(0)),
@@ -364,6 +374,7 @@ fn is_numbered(value: &Value) -> bool {
     as_text(value).is_some_and(numbered::is_numbered)
 }
 
+/// Returns the text of a real string, and `None` for a wide number.
 fn as_text(value: &Value) -> Option<&str> {
     match value {
         Value::Text(text) if value.as_wide_number().is_none() => Some(text),

@@ -1,4 +1,5 @@
-//! Converts a history to calls of a model on each key.
+//! Prepares a history for a check against a user's model: splits it into its keys, and numbers the
+//! calls on each.
 //!
 //! A model may let a *stale* read return an earlier state, and an *eventual* read return anything
 //! until the system has settled. The history marks a read as *final* if it came after that. Calls
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 use rustc_hash::FxHashMap;
 use tribunal_histories::{History, HistoryError, Kind, Pair, Process, Value};
 
-use super::class_key::{Answer, ClassKey};
+use super::class_key::{Answer, ClassKey as ClassSignature};
 use super::guesses::AnswerSamples;
 use super::memo::ModelCall;
 use super::steps::{CheckContext, KeySteps};
@@ -131,39 +132,42 @@ fn last_final_reads(history: &History, pairs: &[Pair]) -> BTreeSet<u32> {
 /// Sorts the operations on one key into classes, which have the same call and response.
 struct ModelDecoder {
     context: Arc<CheckContext>,
-    /// The call and the response of each class. These are not keys of the history.
-    keys: Vec<ClassKey>,
+    /// The call and the response of each class.
+    signatures: Vec<ClassSignature>,
     classes: Vec<CallClass>,
-    numbers: FxHashMap<ClassKey, u32>,
+    numbers: FxHashMap<ClassSignature, u32>,
 }
 
 impl ModelDecoder {
     fn boxed(context: Arc<CheckContext>) -> Box<dyn OpDecoder> {
         Box::new(ModelDecoder {
             context,
-            keys: Vec::new(),
+            signatures: Vec::new(),
             classes: Vec::new(),
             numbers: FxHashMap::default(),
         })
     }
 
-    fn intern(&mut self, key: ClassKey) -> u32 {
-        if let Some(&class) = self.numbers.get(&key) {
+    fn intern(&mut self, signature: ClassSignature) -> u32 {
+        if let Some(&class) = self.numbers.get(&signature) {
             return class;
         }
 
-        // In a shortened history, the call may still be open, so it needs a class for that too:
-        // `unknown`. That class keeps the real response, in case the model asks for it. A call that
-        // never completes is its own such class.
+        // To find the first violation, the checker also checks prefixes of the history. The call
+        // may still be open there, so it needs a second class: `unknown`. The model need not give
+        // the recorded response for that class. But it may ask for a part of the response, such as
+        // an id that the server chose, and the real value then saves guessing. So the class keeps
+        // it. A call that never completes is its own such class.
         let mut unknown = self.classes.len() as u32;
-        if key.completes {
-            unknown = self.intern(ClassKey {
+        if signature.completes {
+            unknown = self.intern(ClassSignature {
                 completes: false,
-                ..key.clone()
+                ..signature.clone()
             });
         }
 
-        let operation = &self.context.model.operations()[key.call.operation];
+        let operation = &self.context.model.operations()[signature.call.operation];
+        // The search learns only whether the call is read-only, and not which states it needs.
         let effect = if operation.access.is_read() {
             Effect::Observe(None)
         } else {
@@ -172,11 +176,11 @@ impl ModelDecoder {
         let class = self.classes.len() as u32;
         self.classes.push(CallClass {
             effect,
-            is_known: key.completes,
+            is_known: signature.completes,
             unknown,
         });
-        self.keys.push(key.clone());
-        self.numbers.insert(key, class);
+        self.signatures.push(signature.clone());
+        self.numbers.insert(signature, class);
         class
     }
 }
@@ -188,12 +192,14 @@ impl OpDecoder for ModelDecoder {
         let answer = match answer {
             RawAnswer::Ok(_) if self.context.echoing.contains(&operation) => Answer::Echo,
             RawAnswer::Ok(value) => Answer::Known(Arc::new(Value::clone(value))),
+            // The checker drops a failed call. It uses this class only in prefixes that end before
+            // the failure, where the outcome is still unknown.
             RawAnswer::Failed | RawAnswer::Unknown => Answer::Unknown,
         };
 
         let completes = answer != Answer::Unknown;
         let argument = raw.argument.clone();
-        let class = self.intern(ClassKey {
+        let class = self.intern(ClassSignature {
             call: Arc::new(ModelCall {
                 operation,
                 argument,
@@ -211,7 +217,7 @@ impl OpDecoder for ModelDecoder {
         Arc::new(Object {
             initial: KeySteps::INITIAL,
             classes: self.classes,
-            steps: Box::new(KeySteps::new(self.context, self.keys)),
+            steps: Box::new(KeySteps::new(self.context, self.signatures)),
         })
     }
 }

@@ -1,5 +1,11 @@
-//! The common part of the monitors of queues, stacks and priority queues, in which each value is
-//! put in once and taken once.
+//! The common part of the *monitors* of queues, stacks and priority queues. A monitor decides the
+//! linearizability of one kind of object without trying all orders.
+//!
+//! These monitors require that each value is put in only once, so each take identifies its put.
+//! `Contents` groups the history by value, with one `Lifespan` for each. A monitor then finds an
+//! order of the contents, or *blames* a few operations that have no order even by themselves. This
+//! file handles two things for all of them: operations that found the container empty
+//! (`empty_moments`), and takes with an unknown outcome (`decide`).
 
 mod gather;
 
@@ -20,44 +26,56 @@ pub(crate) enum ItemOp {
     Peek(Option<u32>),
 }
 
-/// Translates a history to operations on a container. Returns `None` if `limiter` refuses the
-/// memory.
+/// Translates each operation of a history to a put, a take or a peek. Returns `None` if `limiter`
+/// refuses the memory.
 pub(super) fn translate<O>(
     intervals: &[Interval<O>],
-    role: impl Fn(&O) -> ItemOp,
+    to_item_op: impl Fn(&O) -> ItemOp,
     limiter: &mut Limiter<'_>,
 ) -> Option<Vec<Interval<ItemOp>>> {
     if !limiter.reserve(intervals.len() * size_of::<Interval<ItemOp>>()) {
         return None;
     }
-    let roles = intervals.iter().map(|it| it.with(role(&it.operation)));
-    Some(roles.collect())
+    let translated = intervals
+        .iter()
+        .map(|it| it.with(to_item_op(&it.operation)));
+    Some(translated.collect())
 }
 
 /// The approximate memory for each operation during the search, in bytes.
 pub(super) const OP_BYTES: usize = 100;
 
-/// A placeholder for one of the takes with an unknown outcome.
+/// A placeholder for some take with an unknown outcome, before it is decided which one.
 const PENDING: u32 = NONE - 1;
 
 /// A value and the operations on it.
 ///
 /// Other operations on the value narrow the time in which it was put and taken: it was put before
 /// the first operation that saw it ended, and taken after the last one began.
+///
+/// ```text
+/// 0..9   put       put_from = 0, put_until = 4
+/// 2..4   peek      seen = 4
+/// 6..8   take      take_from = 6, take_until = 8
+/// ```
 #[derive(Clone, Debug)]
 pub(super) struct Lifespan {
     pub value: u32,
+    /// The operation that put the value.
     pub put: u32,
+    /// The earliest and the latest time at which the value can be put.
     pub put_from: Time,
     pub put_until: Time,
-    /// The take of the value; [`NONE`] if it is never taken.
+    /// The operation that took the value; [`NONE`] if none did, or the placeholder `PENDING`.
     pub take: u32,
+    /// The completion of the take; [`NEVER`] if there is none.
     pub take_until: Time,
-    /// The earliest completion of an operation that saw the value.
+    /// The earliest completion of a peek or take that saw the value; [`NEVER`] if none did.
     pub seen: Time,
     /// The operation that set `seen`.
     seen_by: u32,
     /// The latest invocation on the value, and so the earliest time at which it can be taken.
+    /// [`NEVER`] if it is never taken.
     pub take_from: Time,
     /// The operation that set `take_from`.
     take_from_by: u32,
@@ -68,17 +86,18 @@ impl Lifespan {
         self.take != NONE
     }
 
-    /// Returns true if only a take with an unknown outcome can take the value.
+    /// Returns true if the value may either stay inside or leave: no completed take returned it,
+    /// but the second attempt of [`decide`] allows a take with an unknown outcome to remove it.
     pub(super) fn may_stay(&self) -> bool {
         self.take == PENDING
     }
 
-    /// Returns the time during which the value is certainly inside. `of` is the value's index.
-    pub(super) fn inside(&self, of: usize) -> BusySpan {
+    /// Returns the time during which the value is certainly inside. `index` is the value's index.
+    pub(super) fn inside(&self, index: usize) -> BusySpan {
         BusySpan {
             after: self.put_until,
             before: self.take_from,
-            value: of,
+            value: index,
         }
     }
 }
@@ -117,12 +136,14 @@ pub(super) type OrderFn<'a> = dyn Fn(&Contents, &mut Limiter<'_>) -> Result<Vec<
 /// refute the history.
 ///
 /// A take with an unknown outcome may have taken any value, or none. Three attempts handle that:
+///
 /// 1. No such take removed anything. An order proves the history valid.
 /// 2. Every value that stayed inside may leave once the first such take has begun, as if there were
 ///    enough takes. If there is no order, the history is invalid. An order counts if enough takes
 ///    are early enough.
-/// 3. Values leave one by one, each time one whose put is among the operations that the last
-///    failure blamed. An order proves the history valid, but a failure proves nothing.
+/// 3. Start again from the first attempt. Its failure blamed some value that stayed inside, so let
+///    one such take remove that value, and repeat. An order proves the history valid. But the
+///    choices are guesses, so a failure proves nothing.
 pub(super) fn decide(
     intervals: &[Interval<ItemOp>],
     order: &OrderFn<'_>,
@@ -193,28 +214,30 @@ impl Contents {
                 self.take(place, PENDING, first.time);
             }
         }
-        sort_by_u64(&mut self.values, |held| held.take_from);
+        sort_by_u64(&mut self.values, |lifespan| lifespan.take_from);
     }
 
     /// Assigns a blamed value to the last take with an unknown outcome that began early enough.
     /// Returns `None` if there is no such value or take.
     fn release_one(&mut self, blame: &[u32], until: Time) -> Option<()> {
-        let mut held = self.values.iter();
-        let place = held.position(|held| !held.is_taken() && blame.contains(&held.put))?;
+        let mut lifespans = self.values.iter();
+        let place =
+            lifespans.position(|lifespan| !lifespan.is_taken() && blame.contains(&lifespan.put))?;
         let early = self.pending.partition_point(|take| take.time <= until);
         let take = self.pending.remove(early.checked_sub(1)?);
 
         self.take(place, take.operation, take.time);
-        sort_by_u64(&mut self.values, |held| held.take_from);
+        sort_by_u64(&mut self.values, |lifespan| lifespan.take_from);
         Some(())
     }
 
+    /// Lets the operation `take`, which began at `from`, remove the value at this index.
     fn take(&mut self, place: usize, take: u32, from: Time) {
         let peeks = self.peeks_of(&self.values[place]);
         let last_peek = peeks.last().map_or(0, |peek| peek.from);
-        let held = &mut self.values[place];
-        held.take = take;
-        held.take_from = from.max(held.put_from).max(last_peek);
+        let lifespan = &mut self.values[place];
+        lifespan.take = take;
+        lifespan.take_from = from.max(lifespan.put_from).max(last_peek);
     }
 
     pub(super) fn pending_starts(&self) -> impl Iterator<Item = Time> {
@@ -228,7 +251,8 @@ impl Contents {
         peeks.chain(self.empties.iter().map(|empty| empty.from))
     }
 
-    /// Returns the take with an unknown outcome that begins after `used` others.
+    /// Returns the take with an unknown outcome that begins after `used` others. If there are too
+    /// few, returns the placeholder, which `assign_pending` later drops or rejects.
     pub(super) fn pending_take(&self, used: usize) -> TimedOp {
         self.pending
             .get(used)
@@ -237,19 +261,26 @@ impl Contents {
     }
 
     /// Returns the peeks at a value, sorted by invocation.
-    pub(super) fn peeks_of(&self, held: &Lifespan) -> &[PeekOp] {
-        let from = self.peeks.partition_point(|peek| peek.value < held.value);
+    pub(super) fn peeks_of(&self, lifespan: &Lifespan) -> &[PeekOp] {
+        let from = self
+            .peeks
+            .partition_point(|peek| peek.value < lifespan.value);
         let rest = &self.peeks[from..];
-        &rest[..rest.partition_point(|peek| peek.value == held.value)]
+        &rest[..rest.partition_point(|peek| peek.value == lifespan.value)]
     }
 
     /// Returns the operations that determine when these values were inside, and when they were next
     /// to be taken.
-    pub(super) fn blame(&self, of: &[usize]) -> Blame {
+    pub(super) fn blame(&self, values: &[usize]) -> Blame {
         let mut blame = Blame::new();
-        for &place in of {
-            let held = &self.values[place];
-            blame.extend_from_slice(&[held.put, held.take, held.seen_by, held.take_from_by]);
+        for &place in values {
+            let lifespan = &self.values[place];
+            blame.extend_from_slice(&[
+                lifespan.put,
+                lifespan.take,
+                lifespan.seen_by,
+                lifespan.take_from_by,
+            ]);
         }
         // Drop the placeholders `PENDING` and `NONE`.
         blame.retain(|&operation| operation < PENDING);
@@ -268,14 +299,14 @@ impl Contents {
             return Ok(Vec::new());
         }
 
-        let next_gap = gap_finder(self.stretches());
+        let next_gap = gap_finder(self.busy_spans());
         let mut moments = Vec::with_capacity(self.empties.len());
         for empty in &self.empties {
             let moment = next_gap(empty.from);
             if moment > empty.until {
                 // The container was never empty during the operation. Blame the values that cover
                 // its interval.
-                let mut blame = self.blame(&min_cover(self.stretches(), empty.from, empty.until));
+                let mut blame = self.blame(&min_cover(self.busy_spans(), empty.from, empty.until));
                 blame.push(empty.operation);
                 return Err(blame);
             }
@@ -288,15 +319,17 @@ impl Contents {
 
     /// Returns the spans during which the values are inside. The first value that may stay can
     /// leave once one take with an unknown outcome has begun, the second once two have, and so on.
-    fn stretches(&self) -> Vec<BusySpan> {
+    fn busy_spans(&self) -> Vec<BusySpan> {
         let inside = (0..).zip(&self.values);
-        let mut inside: Vec<BusySpan> = inside.map(|(of, held)| held.inside(of)).collect();
+        let mut inside: Vec<BusySpan> = inside
+            .map(|(index, lifespan)| lifespan.inside(index))
+            .collect();
 
         let all = 0..self.values.len();
-        let mut may_stay: Vec<usize> = all.filter(|&of| self.values[of].may_stay()).collect();
-        sort_by_u64(&mut may_stay, |&of| inside[of].after);
-        for (used, of) in may_stay.into_iter().enumerate() {
-            inside[of].before = inside[of].before.max(self.pending_take(used).time);
+        let mut may_stay: Vec<usize> = all.filter(|&index| self.values[index].may_stay()).collect();
+        sort_by_u64(&mut may_stay, |&index| inside[index].after);
+        for (used, index) in may_stay.into_iter().enumerate() {
+            inside[index].before = inside[index].before.max(self.pending_take(used).time);
         }
         inside
     }
@@ -319,14 +352,14 @@ impl Contents {
         });
 
         let used: FxHashSet<u32> = order.iter().copied().collect();
-        let mut left = self
+        let mut unused = self
             .pending
             .iter()
             .filter(|take| !used.contains(&take.operation));
         let mut begun = 0;
         for operation in &mut order {
             if *operation == PENDING {
-                *operation = left.next()?.operation;
+                *operation = unused.next()?.operation;
             }
 
             // No operation may end before an earlier one of the order begins.

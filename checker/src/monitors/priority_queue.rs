@@ -1,4 +1,5 @@
-//! Monitors priority queues in which few values are equal.
+//! Decides the linearizability of a priority queue without trying all orders. This file assumes
+//! that values are distinct; `copies` reduces a history with a few equal values to that case.
 //!
 //! The value with the lowest priority never blocks another one. It can only be polled at a moment
 //! when the queue is otherwise empty, and choosing that moment does not affect the rest of the
@@ -13,12 +14,21 @@
 //! 4..5   poll -> 2
 //! ```
 //!
-//! If the insert of 1 lasted until 6, the poll could come before it, and the history would be valid.
+//! If the insert of 1 lasted until 6, the poll could come before it, and the history would be
+//! valid.
 //!
-//! A peek needs such a moment too, between the insert and the poll of its value. The peek gets the
-//! last such moment. If that is before the end of the insert, the value enters earlier than it
-//! must. This blocks nothing new, because values of higher priority are inside for all of the added
+//! A peek needs such a *free* moment too, between the insert and the poll of its value. The peek
+//! gets the last free moment in its interval. That may be before the end of the insert, so that the
+//! value enters earlier than it must. But no later moment of the peek was free, and the insert is
+//! taken to end no later than the peek. So values of higher priority already block all of the added
 //! time.
+//!
+//! `Contents` has a `Lifespan` for each value. The value is certainly inside from `put_until`, the
+//! latest time of its insert, to `take_from`, the earliest time of its poll. `take_until` is the
+//! latest time of the poll.
+//!
+//! A value *may stay* if no completed poll took it, but a poll of unknown outcome may have. Its
+//! `take_from` is then no earlier than the beginning of the first such poll.
 //!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
@@ -87,17 +97,16 @@ pub(crate) fn decide_ops(
 }
 
 /// Decides a history in which every inserted value has its own number. `rank` orders them by
-/// priority, and may be the same for several. `roles` has the operations, each as a put, a take or
-/// a peek.
+/// priority, and may be the same for several.
 fn decide_distinct(
-    roles: &[Interval<ItemOp>],
+    ops: &[Interval<ItemOp>],
     rank: &dyn Fn(u32) -> u32,
     limiter: &mut Limiter<'_>,
 ) -> Option<Decision> {
-    let rank = |held: &Lifespan| rank(held.value);
+    let rank = |lifespan: &Lifespan| rank(lifespan.value);
     let order =
         |contents: &Contents, limiter: &mut Limiter<'_>| find_order(contents, &rank, limiter);
-    to_decision(container::decide(roles, &order, limiter))
+    to_decision(container::decide(ops, &order, limiter))
 }
 
 fn find_order(
@@ -105,18 +114,18 @@ fn find_order(
     rank: &dyn Fn(&Lifespan) -> u32,
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<u32>, Failure> {
-    let held = &contents.values;
-    let by_rank = argsort(held.len(), &|value| rank(&held[value]).into());
+    let lifespans = &contents.values;
+    // The lowest rank is the highest priority.
+    let by_rank = argsort(lifespans.len(), &|value| rank(&lifespans[value]).into());
     let by_rank: Vec<usize> = by_rank.iter().map(|&value| value as usize).collect();
 
     let mut times = time_completed_ops(contents, &by_rank, rank, limiter)?;
     let empty_polls = contents.empty_moments()?;
-    // A value *may stay* if no completed poll took it, so that only a poll of unknown outcome can.
-    if held.iter().any(Lifespan::may_stay) {
-        time_pending_polls(held, &by_rank, &empty_polls, &mut times);
+    if lifespans.iter().any(Lifespan::may_stay) {
+        time_pending_polls(lifespans, &by_rank, &empty_polls, &mut times);
     }
 
-    Ok(linearize(held, &times, &empty_polls, rank))
+    Ok(linearize(lifespans, &times, &empty_polls, rank))
 }
 
 /// The moments at which operations see one value.
@@ -135,39 +144,41 @@ fn time_completed_ops(
     rank: &dyn Fn(&Lifespan) -> u32,
     limiter: &mut Limiter<'_>,
 ) -> Result<Vec<ValueTimes>, Failure> {
-    let held = &contents.values;
+    let lifespans = &contents.values;
     let mut free = FreeMoments::new(contents);
     let unseen = ValueTimes {
         poll: NEVER,
         peeks: Vec::new(),
     };
-    let mut times = vec![unseen; held.len()];
+    let mut times = vec![unseen; lifespans.len()];
     // The length of the prefix of `by_rank` that has a higher priority than the current value.
     let mut higher = 0;
 
     for (place, &value) in by_rank.iter().enumerate() {
-        check_limit(limiter, OP_BYTES * held.len())?;
-        let this = &held[value];
+        check_limit(limiter, OP_BYTES * lifespans.len())?;
+        let lifespan = &lifespans[value];
 
         // Equal values do not block each other, so they close their moments together.
-        if rank(this) != rank(&held[by_rank[higher]]) {
+        if rank(lifespan) != rank(&lifespans[by_rank[higher]]) {
             for &blocker in &by_rank[higher..place] {
-                free.close(&held[blocker]);
+                free.close(&lifespans[blocker]);
             }
             higher = place;
         }
 
         let ValueTimes { poll, peeks } = &mut times[value];
         let blockers = &by_rank[..higher];
-        if this.is_taken() && !this.may_stay() {
-            *poll = free.next_free(this.take_from);
-            if *poll > this.take_until {
-                let during = this.take_from..=this.take_until;
+        // A value that may stay counts as taken too, but `time_pending_polls` chooses its moment.
+        let has_definite_poll = lifespan.is_taken() && !lifespan.may_stay();
+        if has_definite_poll {
+            *poll = free.next_free(lifespan.take_from);
+            if *poll > lifespan.take_until {
+                let during = lifespan.take_from..=lifespan.take_until;
                 return Err(blame_blockers(contents, value, during, blockers).into());
             }
         }
 
-        for peek in contents.peeks_of(this) {
+        for peek in contents.peeks_of(lifespan) {
             let Some(time) = free.last_free(peek.from, peek.until.min(*poll)) else {
                 let mut blame = blame_blockers(contents, value, peek.from..=peek.until, blockers);
                 blame.push(peek.operation);
@@ -187,8 +198,10 @@ fn blame_blockers(
     during: RangeInclusive<Time>,
     higher: &[usize],
 ) -> Blame {
-    let held = &contents.values;
-    let spans = higher.iter().map(|&other| busy_span(other, &held[other]));
+    let lifespans = &contents.values;
+    let spans = higher
+        .iter()
+        .map(|&other| busy_span(other, &lifespans[other]));
 
     let mut values = min_cover(spans.collect(), *during.start(), *during.end());
     values.push(value);
@@ -198,7 +211,7 @@ fn blame_blockers(
 /// Lets each value that may stay leave just before it would block a poll or a peek: one of a lower
 /// priority, or one that found the queue empty.
 fn time_pending_polls(
-    held: &[Lifespan],
+    lifespans: &[Lifespan],
     by_rank: &[usize],
     empty_polls: &[TimedOp],
     times: &mut [ValueTimes],
@@ -206,8 +219,8 @@ fn time_pending_polls(
     let mut blockable: BTreeSet<Time> = empty_polls.iter().map(|poll| poll.time).collect();
     for &value in by_rank.iter().rev() {
         let ValueTimes { poll, peeks } = &mut times[value];
-        if held[value].may_stay() {
-            let next = blockable.range(held[value].put_until + 1..).next();
+        if lifespans[value].may_stay() {
+            let next = blockable.range(lifespans[value].put_until + 1..).next();
             *poll = next.copied().unwrap_or(NEVER);
         } else {
             blockable.insert(*poll);
@@ -223,17 +236,20 @@ fn time_pending_polls(
 }
 
 /// Returns the time during which a value is inside if no poll of unknown outcome takes it.
-fn busy_span(value: usize, held: &Lifespan) -> BusySpan {
-    let mut inside = held.inside(value);
-    if held.may_stay() {
+fn busy_span(value: usize, lifespan: &Lifespan) -> BusySpan {
+    let mut inside = lifespan.inside(value);
+    if lifespan.may_stay() {
         inside.before = NEVER;
     }
     inside
 }
 
 /// The moments at which none of the values so far must be inside. Values that may stay can be gone
-/// if enough polls of unknown outcome have begun. Only some moments are listed: when a value can first
-/// be taken, or another poll or a peek begins.
+/// if enough polls of unknown outcome have begun.
+///
+/// Not every moment is listed. A blocked time becomes free only when a value can first be taken, or
+/// when a poll of unknown outcome begins. So if an operation has a free moment, then one of those
+/// times, or the operation's own beginning, is free too.
 struct FreeMoments {
     moments: Vec<Time>,
     /// For each moment, the number of values that must have left by then, minus the polls that
@@ -244,26 +260,26 @@ struct FreeMoments {
 
 impl FreeMoments {
     fn new(contents: &Contents) -> Self {
-        let take_starts = contents.values.iter().map(|held| held.take_from);
+        let take_starts = contents.values.iter().map(|it| it.take_from);
         let mut moments: Vec<Time> = take_starts.chain(contents.pending_starts()).collect();
         moments.extend(contents.read_starts());
         moments.sort_unstable();
         moments.dedup();
 
-        let mut open = FreeMoments {
+        let mut free = FreeMoments {
             excess: CountTree::new(moments.len()),
             moments,
         };
         if contents.values.iter().any(Lifespan::may_stay) {
             for from in contents.pending_starts() {
-                open.add(from, NEVER + 1, -1);
+                free.add(from, NEVER + 1, -1);
             }
         }
-        open
+        free
     }
 
-    fn next_free(&self, place: Time) -> Time {
-        let begin = self.moments.partition_point(|moment| *moment < place);
+    fn next_free(&self, from: Time) -> Time {
+        let begin = self.moments.partition_point(|moment| *moment < from);
         let free = self.excess.first_free(begin, self.moments.len());
         free.map_or(NEVER, |free| self.moments[free])
     }
@@ -275,13 +291,14 @@ impl FreeMoments {
     }
 
     /// Closes the moments at which a value must be inside.
-    fn close(&mut self, held: &Lifespan) {
+    fn close(&mut self, lifespan: &Lifespan) {
         /// A count that exceeds the number of operations, so that no polls can offset it.
         const MANY: i64 = 1 << 32;
-        if held.may_stay() {
-            self.add(held.put_until + 1, NEVER + 1, 1);
+        // A value that may stay uses up one poll of unknown outcome at every later moment.
+        if lifespan.may_stay() {
+            self.add(lifespan.put_until + 1, NEVER + 1, 1);
         }
-        self.add(held.put_until + 1, held.take_from, MANY);
+        self.add(lifespan.put_until + 1, lifespan.take_from, MANY);
     }
 
     fn add(&mut self, from: Time, before: Time, by: i64) {

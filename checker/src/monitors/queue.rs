@@ -1,14 +1,18 @@
-//! Monitors FIFO queues in which every enqueued value is distinct.
+//! Decides the linearizability of a FIFO queue in which every enqueued value is distinct, without
+//! trying all orders.
 //!
-//! A value must come before another if its enqueue ended before the other's began, or if an
-//! operation that saw it in front did. Each of the two relations is an interval order, and a cycle
-//! in their union contains a cycle of two values. So the history is valid exactly if the relations
-//! never contradict each other for two values (the patterns of Henzinger, Sezgin and Vafeiadis,
-//! "Aspect-Oriented Linearizability Proofs", CONCUR 2013). Repeatedly taking a value that is
-//! minimal in both yields the order.
+//! Two relations say that a value `a` must pass through the queue before a value `b`:
 //!
-//! This history is valid: the enqueues overlap, so `b` may have entered first. If the enqueue of `a`
-//! had ended at 1, it would be invalid.
+//! - The enqueue of `a` ended before the enqueue of `b` began.
+//! - An operation that saw `a` in front (a dequeue or a peek) ended before one that saw `b` began.
+//!
+//! Each is an interval order, and a cycle in their union contains a cycle of two values. So the
+//! history is valid exactly if the relations never contradict each other for two values (the
+//! patterns of Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented Linearizability Proofs", CONCUR
+//! 2013). Repeatedly taking a value that is minimal in both yields the order.
+//!
+//! This history is valid: the enqueues overlap, so `b` may have entered first. If the enqueue of
+//! `a` had ended at 1, it would be invalid.
 //!
 //! ```text
 //! 0..3   enqueue a
@@ -21,8 +25,25 @@
 //! one of them ends before another one begins, the value is in front all the time between, and no
 //! other value can be.
 //!
-//! A value *may stay* if no completed dequeue took it, so that only a dequeue of unknown outcome
-//! can.
+//! `find_order` has three steps:
+//!
+//! 1. `front_times` computes when each value is in front, which gives the second relation.
+//! 2. Each operation that found the queue empty gets a moment. `split_values` *cuts* the history at
+//!    these moments into independent *parts*.
+//! 3. `OrderBuilder::arrange` sorts the values of each part, and lists their operations.
+//!
+//! A failure *blames* a few operations that have no order by themselves. The input has a `Lifespan`
+//! for each value, with these times:
+//!
+//! | field | meaning | if there is no such operation |
+//! |---|---|---|
+//! | `put_from`, `put_until` | the earliest and latest time of the enqueue | |
+//! | `seen` | the first completion of a peek or dequeue of the value | the infinite future |
+//! | `take_from` | the earliest time of the dequeue: after all calls on the value began | the infinite future |
+//!
+//! Dequeues of unknown outcome are handled by `container::decide`, which may call `find_order`
+//! several times. In one of these attempts, a value that no completed dequeue took *may stay*: it
+//! may either remain in the queue, or be removed by such a dequeue.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -46,13 +67,13 @@ pub enum Operation {
 /// Decides the history of one queue, in O(n log n). Returns `None` if a value is enqueued twice,
 /// and for some histories with dequeues of unknown outcome.
 pub fn decide(intervals: &[Interval<Operation>]) -> Option<Decision> {
-    let role = |operation: &Operation| match *operation {
+    let to_item_op = |operation: &Operation| match *operation {
         Operation::Enqueue(value) => ItemOp::Put(value),
         Operation::Dequeue(value) => ItemOp::Take(value),
         Operation::Peek(value) => ItemOp::Peek(value),
     };
     let limiter = &mut Limiter::none();
-    decide_ops(&translate(intervals, role, limiter)?, limiter)
+    decide_ops(&translate(intervals, to_item_op, limiter)?, limiter)
 }
 
 pub(crate) fn decide_ops(ops: &[Interval<ItemOp>], limiter: &mut Limiter<'_>) -> Option<Decision> {
@@ -85,16 +106,21 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
     Ok(builder.order)
 }
 
-/// Groups the values by the cut that they precede, with a last group after all cuts. A value comes
-/// before the first cut by which it can be gone. A value that may stay comes before the first cut
-/// by which it must be gone.
+/// Groups the values by the cut that they precede, with a last group after all cuts.
+///
+/// At a cut, no value must be inside. So a value can either be dequeued by then, or be enqueued
+/// afterwards, and it goes before the first cut by which it can be dequeued.
+///
+/// A value that may stay goes as late as possible instead, because more dequeues of unknown outcome
+/// have begun by then. Its limit is the first cut after its enqueue has ended: it has certainly
+/// entered by that cut, so it must also have left.
 fn split_values(values: &[Lifespan], cuts: &[&[TimedOp]]) -> Vec<Vec<usize>> {
     let mut parts = vec![Vec::new(); cuts.len() + 1];
-    for (value, held) in values.iter().enumerate() {
-        let part = if held.may_stay() {
-            cuts.partition_point(|cut| cut[0].time <= held.put_until)
+    for (value, lifespan) in values.iter().enumerate() {
+        let part = if lifespan.may_stay() {
+            cuts.partition_point(|cut| cut[0].time <= lifespan.put_until)
         } else {
-            cuts.partition_point(|cut| cut[0].time < held.take_from)
+            cuts.partition_point(|cut| cut[0].time < lifespan.take_from)
         };
         parts[part].push(value);
     }
@@ -112,10 +138,11 @@ struct TimeSpan {
 /// after an event or end just before it: 2t + 1 lies between the events at t and at t + 1.
 struct FrontTime {
     time: TimeSpan,
-    /// True if the value is in front for all of this time, and false if only at some moment of it.
+    /// True if the span is *tight*: the value is in front for all of this time. Otherwise it is in
+    /// front only at some moment of it.
     is_tight: bool,
-    /// The values whose time in front moved the beginning and the end of this one.
-    bounds: [Option<usize>; 2],
+    /// The values whose tight spans moved the beginning and the end of this one.
+    narrowed_by: [Option<usize>; 2],
 }
 
 /// A span during all of which a value is in front.
@@ -126,20 +153,19 @@ struct TightSpan {
 }
 
 impl FrontTime {
-    fn new(held: &Lifespan) -> Self {
+    fn new(lifespan: &Lifespan) -> Self {
         // The span is tight if one operation that saw the value ended before another one began.
-        // `seen` is the earliest completion of such an operation, and `take_from` is the latest
-        // invocation on the value.
-        let is_tight = held.seen < held.take_from;
+        // Otherwise all these operations overlap, and one moment in their overlap is enough.
+        let is_tight = lifespan.seen < lifespan.take_from;
         let (from, until) = if is_tight {
-            (2 * held.seen + 1, 2 * held.take_from - 1)
+            (2 * lifespan.seen + 1, 2 * lifespan.take_from - 1)
         } else {
-            (2 * held.take_from, 2 * held.seen)
+            (2 * lifespan.take_from, 2 * lifespan.seen)
         };
         FrontTime {
             time: TimeSpan { from, until },
             is_tight,
-            bounds: [None; 2],
+            narrowed_by: [None; 2],
         }
     }
 
@@ -147,24 +173,30 @@ impl FrontTime {
     fn avoid(&mut self, tight: &[TightSpan]) {
         if let Some(other) = span_around(tight, self.time.from) {
             self.time.from = other.time.until + 1;
-            self.bounds[0] = Some(other.value);
+            self.narrowed_by[0] = Some(other.value);
         }
         if let Some(other) = span_around(tight, self.time.until) {
             self.time.until = other.time.from - 1;
-            self.bounds[1] = Some(other.value);
+            self.narrowed_by[1] = Some(other.value);
         }
     }
 
-    /// Returns `value`, together with the values in `bounds`.
-    fn with_bounds(&self, value: usize) -> Vec<usize> {
-        self.bounds.into_iter().flatten().chain([value]).collect()
+    /// Returns `value`, together with the values that narrowed its span.
+    fn values_to_blame(&self, value: usize) -> Vec<usize> {
+        self.narrowed_by
+            .into_iter()
+            .flatten()
+            .chain([value])
+            .collect()
     }
 }
 
-/// Returns the tight span that strictly contains `step`, a doubled time, if there is one.
-fn span_around(tight: &[TightSpan], step: Time) -> Option<&TightSpan> {
-    let begun = tight.partition_point(|span| span.time.from < step);
-    tight[..begun].last().filter(|span| step < span.time.until)
+/// Returns the tight span that strictly contains this time, if there is one.
+fn span_around(tight: &[TightSpan], doubled_time: Time) -> Option<&TightSpan> {
+    let begun = tight.partition_point(|span| span.time.from < doubled_time);
+    tight[..begun]
+        .last()
+        .filter(|span| doubled_time < span.time.until)
 }
 
 /// Computes when each value is in front, outside the times that belong to other values.
@@ -192,7 +224,7 @@ fn front_times(contents: &Contents) -> Result<Vec<FrontTime>, Blame> {
         }
         front.avoid(&tight);
         if front.time.until < front.time.from {
-            return Err(contents.blame(&front.with_bounds(value)));
+            return Err(contents.blame(&front.values_to_blame(value)));
         }
     }
     Ok(fronts)
@@ -222,8 +254,9 @@ impl OrderBuilder<'_> {
     ) -> Result<(), Failure> {
         let contents = self.contents;
         let values = self.sort_part(part, limiter)?;
-        // Before a cut, all values must leave. In the last part, those at the back may stay.
-        let leaving = if is_last {
+        // Before a cut, all values must leave. In the last part, those at the back may stay. This
+        // is a position in `values`.
+        let first_to_stay = if is_last {
             self.last_in_front(&values)
         } else {
             values.len()
@@ -233,22 +266,25 @@ impl OrderBuilder<'_> {
         // `reads` has the operations at the front: peeks and dequeues.
         let mut reads = Timeline::new(since, values.len());
         for (place, value) in values.into_iter().enumerate() {
-            let held = &contents.values[value];
-            enqueues.push(held.put_from, held.put);
+            let lifespan = &contents.values[value];
+            enqueues.push(lifespan.put_from, lifespan.put);
             // A value cannot be seen before it was enqueued.
             reads.now = reads.now.max(enqueues.now);
-            for peek in contents.peeks_of(held) {
+            for peek in contents.peeks_of(lifespan) {
                 reads.push(peek.from, peek.operation);
             }
 
-            if held.may_stay() {
-                if place < leaving {
+            if lifespan.may_stay() {
+                if place < first_to_stay {
+                    // Use the next dequeue of unknown outcome. There may be none, or it may have
+                    // begun too late. `container::decide` checks the order for that, and tries
+                    // another way.
                     let take = contents.pending_take(self.pending_used);
                     self.pending_used += 1;
                     reads.push(take.time, take.operation);
                 }
-            } else if held.is_taken() {
-                reads.push(held.take_from, held.take);
+            } else if lifespan.is_taken() {
+                reads.push(lifespan.take_from, lifespan.take);
             }
         }
 
@@ -260,8 +296,8 @@ impl OrderBuilder<'_> {
     /// values that may stay do so.
     fn last_in_front(&self, values: &[usize]) -> usize {
         let last = values.iter().rposition(|&value| {
-            let held = &self.contents.values[value];
-            !held.may_stay() || !self.contents.peeks_of(held).is_empty()
+            let lifespan = &self.contents.values[value];
+            !lifespan.may_stay() || !self.contents.peeks_of(lifespan).is_empty()
         });
         last.unwrap_or(0)
     }
@@ -319,7 +355,7 @@ impl OrderBuilder<'_> {
     /// Blames these values, and those that narrowed their times in front.
     fn blame_fronts(&self, values: impl Iterator<Item = usize>) -> Blame {
         let values: Vec<usize> = values
-            .flat_map(|value| self.fronts[value].with_bounds(value))
+            .flat_map(|value| self.fronts[value].values_to_blame(value))
             .collect();
         self.contents.blame(&values)
     }
@@ -347,6 +383,7 @@ impl Timeline {
 struct ReadyValues {
     /// The number of relations in which each value is minimal.
     minimal_in: Vec<u8>,
+    /// The values whose fate is certain.
     certain: Vec<usize>,
     /// The values that may stay, with the ends of their enqueues.
     may_stay: BinaryHeap<Reverse<(Time, usize)>>,
@@ -362,14 +399,14 @@ impl ReadyValues {
     }
 
     /// Records that a value has become minimal in one more relation.
-    fn mark_minimal(&mut self, place: usize, held: &Lifespan) {
+    fn mark_minimal(&mut self, place: usize, lifespan: &Lifespan) {
         self.minimal_in[place] += 1;
         if self.minimal_in[place] < 2 {
             return;
         }
 
-        if held.may_stay() {
-            self.may_stay.push(Reverse((held.put_until, place)));
+        if lifespan.may_stay() {
+            self.may_stay.push(Reverse((lifespan.put_until, place)));
         } else {
             self.certain.push(place);
         }
@@ -469,5 +506,7 @@ mod tests {
         blames_what_has_no_order: true,
     };
 
+    // Defines the tests against brute force and on long histories. With 0, the long ones have no
+    // unknown outcomes.
     tried!(CASE; [0]);
 }

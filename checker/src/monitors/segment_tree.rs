@@ -1,6 +1,8 @@
-//! Segment trees: arrays in which an update or a query of a range takes O(log n).
+//! Segment trees: arrays in which an update or a query of a range takes O(log n). The fast checkers
+//! of stacks, priority queues and counters use them. A range `from..to` excludes its end.
 //!
-//! Node 1 is the root, the children of node `n` are `2n` and `2n + 1`, and the leaves begin at `width`.
+//! Node 1 is the root, the children of node `n` are `2n` and `2n + 1`, and the leaves begin at
+//! `width`.
 
 use std::ops::Range;
 
@@ -94,8 +96,8 @@ impl MinTree {
 /// A segment tree of counts that begin at zero and change by ranges. A position is *free* if its
 /// count is not above zero.
 ///
-/// The monitors count the values that rule out each position, such as a moment for a poll or a cut
-/// in the history, and look for a free one. They *close* a position that no longer exists.
+/// A typical position is a point in time, and its count is the number of values that are certainly
+/// in a container then. A free position is a time at which the container can be empty.
 pub(super) struct CountTree {
     /// The smallest count below each node, without the amounts that were added to its ancestors.
     least: Vec<i64>,
@@ -198,8 +200,12 @@ impl CountTree {
     }
 }
 
-/// A segment tree that finds the highest of some numbers, each with an owner, while prefixes of
-/// them are raised. Numbers that were not set count as [`LOWEST`].
+/// A segment tree that finds the highest of some numbers, while prefixes of them are raised. Each
+/// number has an *owner*, an id that the caller chooses and gets back with the maximum.
+///
+/// A raise is stored at the first leaf that it does not cover. On the way up, each node adds the
+/// raises under its right child to the maximum of its left child. So at the root, every number has
+/// been raised by all raises to its right.
 pub(super) struct MaxTree {
     nodes: Vec<MaxNode>,
     width: usize,
@@ -213,6 +219,7 @@ struct MaxNode {
     highest: (i128, u32),
 }
 
+/// The value of a number that was not set. The division leaves room to add raises without overflow.
 const LOWEST: i128 = i128::MIN / 4;
 
 impl MaxTree {
@@ -239,8 +246,9 @@ impl MaxTree {
         self.renew_above(node);
     }
 
-    /// Raises all numbers before this position. A number that is set later is not raised, as long
-    /// as it is at this position or after it.
+    /// Raises all positions before `place`. The raise also applies to a number that is set at one
+    /// of them later. So to exempt a new number from earlier raises, set it at or after their
+    /// `place`.
     pub(super) fn raise_before(&mut self, place: usize, by: i128) {
         let node = self.width + place;
         self.nodes[node].raises += by;
@@ -251,7 +259,8 @@ impl MaxTree {
         while node > 1 {
             node /= 2;
             let (left, right) = (self.nodes[2 * node], self.nodes[2 * node + 1]);
-            let raised = (left.highest.0 + right.raises, left.highest.1);
+            let (number, owner) = left.highest;
+            let raised = (number + right.raises, owner);
             self.nodes[node] = MaxNode {
                 raises: left.raises + right.raises,
                 highest: raised.max(right.highest),

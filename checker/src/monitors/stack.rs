@@ -1,4 +1,5 @@
-//! Monitors LIFO stacks in which every pushed value is distinct.
+//! Decides the linearizability of a LIFO stack in which every pushed value is distinct, without
+//! trying all orders.
 //!
 //! A value is certainly inside from the end of its push to the beginning of its pop. The history is
 //! divided step by step:
@@ -20,10 +21,15 @@
 //! 6..7   pop -> b
 //! ```
 //!
-//! A peek sees the bottom value only while nothing is above it. So a value can be at the bottom only
-//! if each of its peeks has a moment at which no other value must be inside, and the rest is cut at
-//! these moments. A value that fails this test is tried again, at most once for each push that
-//! overlaps its own. That number multiplies the time for its peeks in the worst case.
+//! A peek sees the bottom value only while nothing is above it. So a value can be at the bottom
+//! only if each of its peeks has a moment at which no other value must be inside, and the rest is
+//! cut at these moments. A value that fails this test is tried again after another has been removed
+//! from the bottom. Both were candidates for the bottom, so their pushes overlap. In the worst
+//! case, a value's peeks are thus tested once for each push that overlaps its own.
+//!
+//! Each value has a `Lifespan`. Its push takes effect between `put_from` and `put_until`, and its
+//! pop between `take_from` and `take_until`. For a value that is never popped, the last two are
+//! `NEVER`. A failure *blames* a few operations that have no order by themselves.
 //!
 //! Removing one value and deciding the rest is an idea of Lee and Mathur, "Efficient
 //! Decrease-and-Conquer Linearizability Monitoring", OOPSLA 2025.
@@ -87,6 +93,7 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
         };
 
         // The task that is pushed last runs first.
+        // `first_free` finds a cut that no value forbids.
         if let Some(cut) = stack.cuts.first_free(from, last) {
             tasks.push(StackTask::Arrange(cut + 1, last + 1));
             tasks.push(StackTask::Arrange(from, cut + 1));
@@ -95,10 +102,10 @@ fn find_order(contents: &Contents, limiter: &mut Limiter<'_>) -> Result<Vec<u32>
 
         // There is no cut, so one value must lie below all others.
         let bottom = stack.remove_bottom(from, last, limiter)?;
-        let held = &contents.values[bottom.value];
-        order.push(held.put);
-        if held.is_taken() {
-            tasks.push(StackTask::Emit(held.take));
+        let lifespan = &contents.values[bottom.value];
+        order.push(lifespan.put);
+        if lifespan.is_taken() {
+            tasks.push(StackTask::Emit(lifespan.take));
         }
         stack.push_parts(from, last + 1, &bottom.peeks, &mut tasks);
     }
@@ -127,53 +134,67 @@ enum StackTask {
     Emit(u32),
 }
 
-/// The remaining values, sorted by the earliest time at which they can be popped.
+/// The values that have not been removed yet. A value is its index among all values, sorted by the
+/// earliest time at which they can be popped.
+///
+/// The stack can become empty only when a value is popped. So the only cuts to consider are those
+/// *after a value*, at its `take_from`, and each part of the history is a range of values.
+///
+/// Segment trees answer the two questions of each step in O(log n):
+///
+/// - `cuts` finds a cut in a range.
+/// - `unready` finds a candidate for the bottom. A candidate meets two conditions: its push begins
+///   early enough, and its pop ends late enough. A condition that is met stays met in all smaller
+///   parts. So `put_from` and `take_until` each find a value only once, and its entry then becomes
+///   `Time::MAX`.
 struct StackValues<'a> {
     contents: &'a Contents,
-    held: &'a [Lifespan],
+    lifespans: &'a [Lifespan],
     take_from: Vec<Time>,
-    /// The number of values that forbid a cut after each value: those popped later but pushed
-    /// before.
+    /// For each value, the number of values that forbid the cut after it. These are popped later,
+    /// but their pushes ended before its pop can begin.
     cuts: CountTree,
     /// The end of each value's push.
     put_until: MinTree,
-    /// The beginning of each value's push, until it is known to be early enough for the bottom of
-    /// the current part. That remains true in smaller parts.
+    /// The beginning of each value's push.
     put_from: MinTree,
-    /// The end of each value's pop, subtracted from [`NEVER`], until it is known to be late enough
-    /// for the bottom.
+    /// The end of each value's pop, subtracted from [`NEVER`].
     take_until: MinTree,
-    /// For each value, the number of these two conditions that are not met yet.
+    /// For each value, the number of the two conditions that it does not meet yet. `Time::MAX`
+    /// while the value is being tried, and once it is removed.
     unready: MinTree,
     /// The last remaining value up to each value, as a union-find structure. Positions are one
     /// higher, and 0 stands for none.
-    left: Vec<u32>,
+    last_remaining: Vec<u32>,
 }
+
+/// The entry in `StackValues::unready` of a candidate for the bottom.
+const READY: Time = 0;
 
 impl<'a> StackValues<'a> {
     fn new(contents: &'a Contents) -> Self {
-        let held = &contents.values;
-        let count = held.len();
+        let lifespans = &contents.values;
+        let count = lifespans.len();
         let mut stack = StackValues {
             contents,
-            held,
-            take_from: held.iter().map(|held| held.take_from).collect(),
+            lifespans,
+            take_from: lifespans.iter().map(|it| it.take_from).collect(),
             cuts: CountTree::new(count),
-            put_until: MinTree::new(held.iter().map(|held| held.put_until)),
-            put_from: MinTree::new(held.iter().map(|held| held.put_from)),
-            take_until: MinTree::new(held.iter().map(|held| NEVER - held.take_until)),
-            unready: MinTree::new(held.iter().map(|_| 2)),
-            left: (0..=count as u32).collect(),
+            put_until: MinTree::new(lifespans.iter().map(|it| it.put_until)),
+            put_from: MinTree::new(lifespans.iter().map(|it| it.put_from)),
+            take_until: MinTree::new(lifespans.iter().map(|it| NEVER - it.take_until)),
+            unready: MinTree::new(lifespans.iter().map(|_| 2)),
+            last_remaining: (0..=count as u32).collect(),
         };
         for value in 0..count {
-            stack.add_weight(value, 1);
+            stack.count_in_cuts(value, 1);
         }
         stack
     }
 
     /// Adds `by` to the cuts that a value forbids.
-    fn add_weight(&mut self, value: usize, by: i64) {
-        let put_until = self.held[value].put_until;
+    fn count_in_cuts(&mut self, value: usize, by: i64) {
+        let put_until = self.lifespans[value].put_until;
         let from = self.take_from.partition_point(|from| *from <= put_until);
         self.cuts.add(from, value, by);
     }
@@ -182,9 +203,9 @@ impl<'a> StackValues<'a> {
     fn last(&mut self, from: usize, to: usize) -> Option<usize> {
         let mut place = to;
         // Follow the union-find links, and shorten the path on the way.
-        while self.left[place] as usize != place {
-            let next = self.left[place] as usize;
-            self.left[place] = self.left[next];
+        while self.last_remaining[place] as usize != place {
+            let next = self.last_remaining[place] as usize;
+            self.last_remaining[place] = self.last_remaining[next];
             place = next;
         }
         place.checked_sub(1).filter(|&last| last >= from)
@@ -224,8 +245,8 @@ impl<'a> StackValues<'a> {
         self.mark_candidates(from, last);
 
         let mut blocked: Vec<BlockedPeek> = Vec::new();
-        while let Some(value) = self.unready.find(from, last + 1, 0) {
-            check_limit(limiter, OP_BYTES * self.held.len())?;
+        while let Some(value) = self.unready.find(from, last + 1, READY) {
+            check_limit(limiter, OP_BYTES * self.lifespans.len())?;
             self.unready.set(value, Time::MAX);
             self.lift(value);
 
@@ -234,7 +255,7 @@ impl<'a> StackValues<'a> {
                     self.forget(value);
                     // This value may have been all that blocked the others.
                     for other in blocked {
-                        self.unready.set(other.value, 0);
+                        self.unready.set(other.value, READY);
                     }
                     return Ok(Bottom { value, peeks });
                 }
@@ -247,7 +268,8 @@ impl<'a> StackValues<'a> {
         Err(self.blame(from, last, blocked).into())
     }
 
-    /// Sets `unready` to 0 for the values in `from..=last` whose push and pop suit the bottom.
+    /// Counts down `unready` for each condition that a value in `from..=last` newly meets. `find`
+    /// returns a value whose entry is at most the given bound.
     fn mark_candidates(&mut self, from: usize, last: usize) {
         let to = last + 1;
 
@@ -261,7 +283,7 @@ impl<'a> StackValues<'a> {
         // The bottom value's pop must end after all other pops have begun. The tree can only find
         // numbers up to a bound, so it holds the ends subtracted from `NEVER`: a late end is a
         // small number.
-        let last_take = NEVER - self.held[last].take_from;
+        let last_take = NEVER - self.lifespans[last].take_from;
         while let Some(value) = self.take_until.find(from, to, last_take) {
             self.take_until.set(value, Time::MAX);
             self.unready.set(value, self.unready.get(value) - 1);
@@ -272,7 +294,7 @@ impl<'a> StackValues<'a> {
     /// moment.
     fn time_peeks(&self, value: usize, from: usize, to: usize) -> Result<Vec<TimedOp>, PeekOp> {
         let mut moments = Vec::new();
-        for peek in self.contents.peeks_of(&self.held[value]) {
+        for peek in self.contents.peeks_of(&self.lifespans[value]) {
             let moment = self.next_gap(from, to, peek.from);
             if moment > peek.until {
                 return Err(*peek);
@@ -285,44 +307,48 @@ impl<'a> StackValues<'a> {
     /// Returns the first moment from `time` on at which no value in `from..to` must be inside.
     fn next_gap(&self, from: usize, to: usize, time: Time) -> Time {
         let gone = self.gone_by(from, to, time);
+        // The values before `gone` can be popped by then. If the others can all be pushed
+        // afterwards, the stack can be empty at once.
         if self.put_until.min_in(gone, to) >= time {
             return time;
         }
+        // Otherwise it can next be empty after some pop, at the first cut that no value forbids.
         let cut = self.cuts.first_free(gone, to);
         cut.map_or(NEVER, |cut| self.take_from[cut])
     }
 
     /// Stops counting a value as inside, so that it does not block its own peeks.
     fn lift(&mut self, value: usize) {
-        self.add_weight(value, -1);
+        self.count_in_cuts(value, -1);
         self.put_until.set(value, Time::MAX);
     }
 
     fn put_back(&mut self, value: usize) {
-        self.add_weight(value, 1);
-        self.put_until.set(value, self.held[value].put_until);
+        self.count_in_cuts(value, 1);
+        self.put_until.set(value, self.lifespans[value].put_until);
     }
 
     /// Removes a lifted value permanently.
     fn forget(&mut self, value: usize) {
+        // The cut after this value no longer exists.
         self.cuts.close(value);
-        self.left[value + 1] = value as u32;
+        self.last_remaining[value + 1] = value as u32;
     }
 
     /// Returns operations on `from..=last` that have no valid order, because no value can be at the
     /// bottom.
     fn blame(&self, from: usize, last: usize, mut blocked: Vec<BlockedPeek>) -> Blame {
-        let left: Vec<usize> = (from..=last)
-            .filter(|&value| self.left[value + 1] as usize == value + 1)
+        let remaining: Vec<usize> = (from..=last)
+            .filter(|&value| self.last_remaining[value + 1] as usize == value + 1)
             .collect();
-        let mut values = BTreeSet::from_iter(self.spanning_values(&left));
+        let mut values = BTreeSet::from_iter(self.spanning_values(&remaining));
 
         // If only a peek keeps a blamed value from the bottom, its blockers are to blame too.
         let mut peeks = Vec::new();
         while let Some(place) = blocked.iter().position(|it| values.contains(&it.value)) {
             let BlockedPeek { value, peek } = blocked.swap_remove(place);
-            let others = left.iter().filter(|&&other| other != value);
-            let spans = others.map(|&other| self.held[other].inside(other));
+            let others = remaining.iter().filter(|&&other| other != value);
+            let spans = others.map(|&other| self.lifespans[other].inside(other));
             values.extend(min_cover(spans.collect(), peek.from, peek.until));
             peeks.push(peek.operation);
         }
@@ -332,23 +358,37 @@ impl<'a> StackValues<'a> {
         blame
     }
 
-    /// Picks the values that span a part, from those that are `left`: the first pushed, the last
-    /// popped, and enough others that one is always inside in between.
-    fn spanning_values(&self, left: &[usize]) -> Vec<usize> {
-        let (Some(&first_gone), Some(&last)) = (left.first(), left.last()) else {
+    /// Picks a few of the `remaining` values of a part that show by themselves that it has no cut,
+    /// and that rule out the same bottoms.
+    fn spanning_values(&self, remaining: &[usize]) -> Vec<usize> {
+        let (Some(&first_gone), Some(&last)) = (remaining.first(), remaining.last()) else {
             return Vec::new();
         };
 
-        let inside = |value: &usize| self.held[*value].inside(*value);
-        let inside: Vec<BusySpan> = left.iter().map(inside).collect();
-        let (begin, end) = (self.held[first_gone].take_from, self.held[last].take_from);
+        let inside = |value: &usize| self.lifespans[*value].inside(*value);
+        let inside: Vec<BusySpan> = remaining.iter().map(inside).collect();
+        let (begin, end) = (
+            self.lifespans[first_gone].take_from,
+            self.lifespans[last].take_from,
+        );
+        // The cuts of the part lie in `begin..end`. Take a minimal set of values of which one is
+        // inside at each of those times.
         let mut blame = Vec::new();
         if begin < end {
             blame = min_cover(inside, begin, end - 1);
         }
 
-        blame.extend(left.iter().min_by_key(|&&value| self.held[value].put_until));
-        if !blame.iter().any(|&value| self.held[value].take_from == end) {
+        // The two conditions for the bottom depend on the push that ends first, and on the pop that
+        // begins last. Add both values, unless the cover has such a pop already.
+        blame.extend(
+            remaining
+                .iter()
+                .min_by_key(|&&value| self.lifespans[value].put_until),
+        );
+        if !blame
+            .iter()
+            .any(|&value| self.lifespans[value].take_from == end)
+        {
             blame.push(last);
         }
         blame
@@ -397,5 +437,7 @@ mod tests {
         blames_what_has_no_order: true,
     };
 
+    // Defines the tests against brute force and on long histories. With 0, the long ones have no
+    // unknown outcomes.
     tried!(CASE, WITH_PEEKS; [0]);
 }

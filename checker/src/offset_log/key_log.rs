@@ -1,4 +1,18 @@
-//! The log of one key, as sends and polls have shown it.
+//! Reconstructs one log of a system like Kafka from a history, and finds lost, duplicated and
+//! unexpected messages in it.
+//!
+//! A `send` appends a message and returns its offset. A `poll` returns messages with their offsets.
+//! It either names the offset to start from, or continues from its client's position. A poll is
+//! *final* if it began after all sends had ended. `replay` first records every operation here, and
+//! the `find_` methods then examine the result.
+//!
+//! An offset may have no message, so a poll may pass over it. Such a *gap* is a loss only if some
+//! other operation shows a message there:
+//!
+//! ```text
+//! send b          ok 1
+//! poll from 0     ok [[0, a], [3, c]]     passes over 1 and 2, so b is lost
+//! ```
 
 use std::collections::BTreeMap;
 
@@ -157,14 +171,19 @@ impl<'a> KeyLog<'a> {
         });
     }
 
-    /// Forgets the empty polls at the node of `poll` that stopped short of the offset `reached`.
-    /// Their replica was only behind.
+    /// Records that the final `poll` returned messages up to the offset `reached`. If an earlier
+    /// poll at the same node found nothing before that offset, the node was only behind then, and
+    /// has caught up. So that empty poll shows no loss, and is forgotten.
     pub(super) fn excuse_empty_polls(&mut self, reached: i64, poll: &Operation) {
-        self.gaps
-            .retain(|gap| gap.before.is_some() || gap.by.node != poll.node || gap.after >= reached);
+        let is_excused = |gap: &OffsetGap<'_>| {
+            let found_nothing = gap.before.is_none();
+            found_nothing && gap.by.node == poll.node && gap.after < reached
+        };
+        self.gaps.retain(|gap| !is_excused(gap));
     }
 
-    /// Records the position of a client that does not name offsets.
+    /// Records the position of a client that does not name offsets. Such clients consume the log in
+    /// order, so every message before the highest position should have been polled.
     pub(super) fn record_progress(&mut self, offset: i64, poll: &'a Operation) {
         if self.reached.is_none_or(|reached| reached.offset < offset) {
             self.reached = Some(OffsetSeen { offset, by: poll });
@@ -176,7 +195,7 @@ impl<'a> KeyLog<'a> {
         self.polled.len()
     }
 
-    /// Finds a violation that no poll of unknown outcome can explain.
+    /// Finds a violation that the recorded responses prove by themselves, unlike `find_unpolled`.
     pub(super) fn find_contradiction(&self) -> Option<Breach<'a>> {
         self.find_unexpected()
             .or_else(|| self.find_duplicate())
@@ -236,7 +255,8 @@ impl<'a> KeyLog<'a> {
         })
     }
 
-    /// Finds a lost message that no client polled, although a later one was polled.
+    /// Finds a message that no client polled, although a later one was polled. That proves a loss
+    /// only if no poll has an unknown outcome, because such a poll may have returned the message.
     pub(super) fn find_unpolled(&self) -> Option<Breach<'a>> {
         let reached = self.reached?;
         let mut earlier = self.slots.range(..reached.offset);

@@ -1,9 +1,19 @@
-//! The laws that every specification of recorded operations must satisfy, tested in all states that
-//! the sample calls reach in a few steps, and in some more distant ones.
+//! Test helpers for the sequential specifications. `check` and `check_covering` take sample calls,
+//! and test the *laws* that the checker relies on, in a few hundred states that those calls reach:
 //!
-//! Values are JSON. A history has one line for each operation that does not overlap with others,
-//! `process f argument -> answer`, or one line for each event,
-//! `process invoke|ok|fail|info f value`.
+//! 1. A call with an unknown response is possible in every state, and still takes effect.
+//! 2. A *refusal*, the response of a call whose condition did not hold, changes nothing.
+//! 3. Calls on different *parts* of an object, such as two elements of a set, commute. A part by
+//!    itself allows the same calls as the whole object.
+//! 4. The `Effect` that the specification declares for a call is correct, and as precise as
+//!    possible.
+//! 5. Every state can be shown as a value, and used as an initial value again. `S::holding` creates
+//!    the object that *holds* a value at first.
+//! 6. `step` and `advance` agree.
+//!
+//! The other helpers test example histories and error messages, which are written as text. Values
+//! are JSON. A history has one line for each operation that does not overlap with others, `process
+//! f argument -> answer`, or one line for each event, `process invoke|ok|fail|info f value`.
 
 use std::collections::VecDeque;
 
@@ -75,7 +85,7 @@ fn calls<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) -> Vec<Samp
 
 impl<S: Recorded> SampleCall<S> {
     /// Returns each sample response, and `None` for an unknown one.
-    fn known(&self) -> impl Iterator<Item = Option<&S::Return>> {
+    fn responses_and_unknown(&self) -> impl Iterator<Item = Option<&S::Return>> {
         self.returns.iter().map(Some).chain([None])
     }
 }
@@ -86,10 +96,13 @@ pub(super) fn check<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>]) 
     check_laws::<S>(initials, samples, 0);
 }
 
-/// Tests all laws for a specification whose calls' effects depend on their responses. After a call
-/// of unknown outcome, other processes must be able to do everything that is possible after any of
-/// its responses, as far as `depth` calls show. A call that leaves the state unchanged may be
-/// omitted.
+/// Tests all laws for a specification whose calls' effects depend on their responses.
+///
+/// For example, the acquire of a fenced lock returns a token, which becomes part of the state. With
+/// an unknown response, the state cannot be the same. So the first law is weaker here: the state
+/// after the unknown response must *cover* the state after each real one. It must allow everything
+/// that other processes could do there, as far as sequences of `depth` calls show. A real response
+/// that leaves the state unchanged is exempt, because an open call may never take effect.
 pub(super) fn check_covering<S: Recorded>(
     initials: &[&str],
     samples: &[SampleText<'_>],
@@ -109,8 +122,8 @@ fn check_laws<S: Recorded>(initials: &[&str], samples: &[SampleText<'_>], depth:
         let calls = calls(&specification, samples);
         let states = reachable_states(&specification, &calls);
         for state in &states {
-            unknown_outcomes(&specification, &calls, state, depth);
-            refusals_change_nothing(&specification, &calls, state);
+            check_unknown_response(&specification, &calls, state, depth);
+            assert_refusals_change_nothing(&specification, &calls, state);
             assert_parts_commute(&specification, &calls, state);
             // This round trip is tested for the first initial value only.
             if place == 0 {
@@ -142,7 +155,7 @@ fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> 
         && states.len() < STATES_MAX / 2
     {
         for call in calls {
-            for returned in call.known() {
+            for returned in call.responses_and_unknown() {
                 let after = specification.step(&state, &call.call, returned);
                 let advanced = specification.advance(state.clone(), &call.call, returned);
                 assert_eq!(advanced, after, "{:?} of {state:?}", call.call);
@@ -161,8 +174,8 @@ fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> 
         let mut state = specification.initial();
         for (call, returned) in walk {
             let call = &calls[call.index(calls.len())];
-            let known: Vec<_> = call.known().collect();
-            let returned = known[returned.index(known.len())];
+            let responses: Vec<_> = call.responses_and_unknown().collect();
+            let returned = responses[returned.index(responses.len())];
             state = specification
                 .step(&state, &call.call, returned)
                 .unwrap_or(state);
@@ -175,7 +188,7 @@ fn reachable_states<S: Recorded>(specification: &S, calls: &[SampleCall<S>]) -> 
 }
 
 /// Asserts that an unknown response forbids nothing, and that the call still takes effect.
-fn unknown_outcomes<S: Recorded>(
+fn check_unknown_response<S: Recorded>(
     specification: &S,
     calls: &[SampleCall<S>],
     state: &S::State,
@@ -205,8 +218,8 @@ fn unknown_outcomes<S: Recorded>(
     }
 }
 
-/// Returns whether `depth` of these calls can do everything after `wider` that they can do after
-/// `state`. A process with an open call makes no further call.
+/// Returns whether the state `wider` covers `state`: every sequence of up to `depth` calls that is
+/// possible in `state` is also possible in `wider`. With a depth of 0, the states must be equal.
 fn covers<S: Recorded>(
     specification: &S,
     calls: &[&SampleCall<S>],
@@ -217,22 +230,27 @@ fn covers<S: Recorded>(
     if wider == state {
         return true;
     }
-    let possible = |call: &SampleCall<S>, returned: Option<&S::Return>| {
+
+    let covers_step = |call: &SampleCall<S>, returned: Option<&S::Return>| {
         let Some(after) = specification.step(state, &call.call, returned) else {
             return true;
         };
-        let Some(wider) = specification.step(wider, &call.call, returned) else {
+        let Some(after_wider) = specification.step(wider, &call.call, returned) else {
             return false;
         };
-        let goes_on = |it: &&&SampleCall<S>| returned.is_some() || it.process != call.process;
-        let later: Vec<_> = calls.iter().filter(goes_on).copied().collect();
-        depth == 1 || covers(specification, &later, &wider, &after, depth - 1)
+        // A process with an open call makes no further call.
+        let may_follow = |it: &&&SampleCall<S>| returned.is_some() || it.process != call.process;
+        let later: Vec<_> = calls.iter().filter(may_follow).copied().collect();
+        depth == 1 || covers(specification, &later, &after_wider, &after, depth - 1)
     };
-    let all = |call: &&SampleCall<S>| call.known().all(|returned| possible(call, returned));
-    depth > 0 && calls.iter().all(all)
+    let covers_call = |call: &&SampleCall<S>| {
+        let mut responses = call.responses_and_unknown();
+        responses.all(|returned| covers_step(call, returned))
+    };
+    depth > 0 && calls.iter().all(covers_call)
 }
 
-fn refusals_change_nothing<S: Recorded>(
+fn assert_refusals_change_nothing<S: Recorded>(
     specification: &S,
     calls: &[SampleCall<S>],
     state: &S::State,
@@ -251,15 +269,13 @@ fn refusals_change_nothing<S: Recorded>(
 fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>], state: &S::State) {
     for one in calls {
         for other in calls {
-            let (part, apart) = (
-                specification.part(&one.call),
-                specification.part(&other.call),
-            );
-            if part.is_none() || apart.is_none() || part == apart {
+            let part = specification.part(&one.call);
+            let other_part = specification.part(&other.call);
+            if part.is_none() || other_part.is_none() || part == other_part {
                 continue;
             }
-            for first in one.known() {
-                for second in other.known() {
+            for first in one.responses_and_unknown() {
+                for second in other.responses_and_unknown() {
                     let both = |a: (&S::Call, _), b: (&S::Call, _)| {
                         let between = specification.step(state, a.0, a.1)?;
                         specification.step(&between, b.0, b.1)
@@ -269,9 +285,15 @@ fn assert_parts_commute<S: Recorded>(specification: &S, calls: &[SampleCall<S>],
                     assert_eq!(one_way, other_way, "{:?}, {:?}", one.call, other.call);
                     // The pair must be possible exactly if each call is possible by itself.
                     let alone = |call, returned| specification.step(state, call, returned);
-                    let apart =
+                    let is_each_possible =
                         alone(&one.call, first).is_some() && alone(&other.call, second).is_some();
-                    assert_eq!(one_way.is_some(), apart, "{:?}, {:?}", one.call, other.call);
+                    assert_eq!(
+                        one_way.is_some(),
+                        is_each_possible,
+                        "{:?}, {:?}",
+                        one.call,
+                        other.call
+                    );
                 }
             }
         }
@@ -287,16 +309,16 @@ fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
         .filter_map(|it| specification.part(&it.call))
         .collect();
     for part in &parts {
-        let this = specification.of_part(part);
-        let mut about = calls(specification, samples);
-        about.retain(|it| specification.part(&it.call).as_ref() == Some(part));
-        let mut next = VecDeque::from([(specification.initial(), this.initial())]);
+        let part_spec = specification.of_part(part);
+        let mut calls_on_part = calls(specification, samples);
+        calls_on_part.retain(|it| specification.part(&it.call).as_ref() == Some(part));
+        let mut next = VecDeque::from([(specification.initial(), part_spec.initial())]);
         let mut seen = FxHashSet::from_iter(next.iter().cloned());
         while let Some((whole, state)) = next.pop_front() {
-            for call in &about {
-                for returned in call.known() {
+            for call in &calls_on_part {
+                for returned in call.responses_and_unknown() {
                     let whole = specification.step(&whole, &call.call, returned);
-                    let state = this.step(&state, &call.call, returned);
+                    let state = part_spec.step(&state, &call.call, returned);
                     let what = format!("{:?} {returned:?} of {part}", call.call);
                     assert_eq!(whole.is_some(), state.is_some(), "{what}");
                     if let Some(both) = whole.zip(state)
@@ -312,7 +334,7 @@ fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
         let states: Vec<S::State> = states.into_iter().collect();
         // A single state cannot distinguish effects.
         if states.len() > 1 {
-            check_effects(&this, &about, &states);
+            check_effects(&part_spec, &calls_on_part, &states);
         }
     }
 }
@@ -321,7 +343,7 @@ fn check_parts<S: Recorded>(specification: &S, samples: &[SampleText<'_>]) {
 /// all states.
 fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states: &[S::State]) {
     for call in calls {
-        for returned in call.known() {
+        for returned in call.responses_and_unknown() {
             let what = format!("{:?} {returned:?}", call.call);
             let effect = specification.effect(&call.call, returned);
             let steps = || {
@@ -330,22 +352,27 @@ fn check_effects<S: Recorded>(specification: &S, calls: &[SampleCall<S>], states
             };
             // The effect must predict the result of the step in every state.
             for (state, after) in steps() {
-                let here = match &effect {
+                let predicted = match &effect {
+                    // Reads: possible in one state, in all but one, or in states that are not
+                    // named.
                     Effect::Observe(Some(from)) => (from == state).then(|| state.clone()),
                     Effect::Avoid(avoided) => (avoided != state).then(|| state.clone()),
                     Effect::Observe(None) => after.clone().map(|_| state.clone()),
+                    // A plain write, and a conditional one.
                     Effect::Replace(to) => Some(to.clone()),
                     Effect::Change { from, to } if from == state => Some(to.clone()),
                     // A conditional write in another state is impossible if it reported success.
                     // Without a response, it just changes nothing.
                     Effect::Change { .. } => returned.is_none().then(|| state.clone()),
+                    // `Total` promises only that the call is always possible, and `Other` promises
+                    // nothing.
                     Effect::Total => {
                         assert!(after.is_some(), "{what} in {state:?}");
                         after.clone()
                     }
                     Effect::Other => after.clone(),
                 };
-                assert_eq!(after, here, "{what} in {state:?}: {effect:?}");
+                assert_eq!(after, predicted, "{what} in {state:?}: {effect:?}");
             }
             if let Effect::Observe(Some(from)) = &effect {
                 let after = specification.step(from, &call.call, returned);

@@ -1,13 +1,19 @@
-//! A log: a list that only grows.
+//! The model for `--spec log`: a list that only grows.
 //!
-//! | operation | argument | answer |
+//! `Recorded` parses the operations of a history into calls and responses, and `Specification`
+//! tells the linearizability checker which responses are possible in a state.
+//!
+//! | operation | argument | response |
 //! |---|---|---|
-//! | `append` | the entry | null, true, or the entry again; `[index, entry]` with its position, from 0 |
-//! | `read` | null | the list of all entries; null for none |
+//! | `append` | the entry | null, true, or the entry again; or `[index, entry]`, with the entry's position from 0 |
+//! | `read` | null | the list of all entries; null if the log is empty |
 //!
-//! The initial value is null or a list. Jepsen's `kafka` workload completes a send with
-//! `[index, entry]`. A bare index would be ambiguous, because the entry may be repeated there. For
-//! transactions on many logs, use [`crate::transactions`].
+//! The pair `[index, entry]` is the form in which Jepsen's `kafka` workload completes a send. A
+//! bare index is not accepted, because a response may also repeat the entry: in `append 3 -> 3`,
+//! the response could be either.
+//!
+//! The initial value is null or a list. For transactions on many logs, use
+//! [`crate::transactions`].
 
 use tribunal_histories::{Value, objects};
 
@@ -33,7 +39,7 @@ pub enum LogCall {
 /// The response of a log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LogReturn {
-    /// The entry was appended.
+    /// The entry was appended, and the response does not say where.
     Done,
     /// The entry was appended, at this index.
     At(u64),
@@ -50,46 +56,52 @@ impl Specification for Log {
         self.initial.clone()
     }
 
+    /// Returns the log after the call, or `None` if this log cannot give the response `returned`.
     fn advance(
         &self,
-        mut after: Vec<Value>,
+        mut entries: Vec<Value>,
         call: &LogCall,
         returned: Option<&LogReturn>,
     ) -> Option<Vec<Value>> {
         use LogCall::{Append, Read};
         use LogReturn::{All, At, Done};
-        let possible = match (call, returned) {
+        let is_possible = match (call, returned) {
+            // An unknown response (`None`) and a plain acknowledgement fit every log.
             (_, None) | (Append(_), Some(Done)) => true,
-            (Append(_), Some(At(index))) => *index == after.len() as u64,
-            (Read, Some(All(all))) => *all == after,
+            (Append(_), Some(At(index))) => *index == entries.len() as u64,
+            (Read, Some(All(seen))) => *seen == entries,
+            // The response belongs to the other kind of call.
             (Append(_), Some(All(_))) | (Read, Some(Done | At(_))) => false,
         };
-        if !possible {
+        if !is_possible {
             return None;
         }
 
         if let Append(entry) = call {
-            after.push(entry.clone());
+            entries.push(entry.clone());
         }
-        Some(after)
+        Some(entries)
     }
 
     fn heap(&self, state: &Vec<Value>) -> usize {
         heap_size::values(state)
     }
 
-    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
-    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
-    /// name.
+    /// Summarises what `advance` does with this call in all states. The summary is only a hint,
+    /// which speeds up the search for an order.
     fn effect(&self, call: &LogCall, returned: Option<&LogReturn>) -> Effect<Vec<Value>> {
         use LogCall::{Append, Read};
         use LogReturn::{All, At, Done};
         match (call, returned) {
+            // Possible in every state.
             (Append(_), None | Some(Done)) => Effect::Total,
-            // An append at index 0 needs the empty log, so both of its states are known.
+            // Possible only in the empty log, and leads to the log with only this entry.
             (Append(entry), Some(At(0))) => Effect::change(Vec::new(), vec![entry.clone()]),
-            (Read, Some(All(all))) => Effect::Observe(Some(all.clone())),
+            // Changes nothing, and is possible only in the log that it returned.
+            (Read, Some(All(seen))) => Effect::Observe(Some(seen.clone())),
+            // Changes nothing, and there is no single state to name.
             (Read, _) => Effect::Observe(None),
+            // No hint. At a later index, the response does not reveal the earlier entries.
             (Append(_), Some(At(_) | All(_))) => Effect::Other,
         }
     }
@@ -98,22 +110,26 @@ impl Specification for Log {
 impl Recorded for Log {
     const FUNCTIONS: &'static [&'static str] = objects::LOG;
 
+    /// Creates a log that starts with the entries in `initial`.
     fn holding(initial: &Value) -> Result<Self, String> {
         let initial = list(initial)?.to_vec();
         Ok(Log { initial })
     }
 
-    fn call(&self, asked: RawCall<'_>) -> Result<LogCall, String> {
-        match asked.f {
-            "append" => Ok(LogCall::Append(asked.argument.clone())),
+    fn call(&self, invocation: RawCall<'_>) -> Result<LogCall, String> {
+        match invocation.f {
+            "append" => Ok(LogCall::Append(invocation.argument.clone())),
             "read" => Ok(LogCall::Read),
-            _ => Err(unknown_op(asked, Self::FUNCTIONS)),
+            _ => Err(unknown_op(invocation, Self::FUNCTIONS)),
         }
     }
 
+    /// Parses the value of a successful completion, as in the module's table. The result is never
+    /// `Ok(None)`, which would mean an unknown response. An error continues the word "expected".
     fn returned(&self, call: &LogCall, value: &Value) -> Parsed<LogReturn> {
-        let LogCall::Append(entry) = call else {
-            return Ok(Some(LogReturn::All(list(value)?.to_vec())));
+        let entry = match call {
+            LogCall::Read => return Ok(Some(LogReturn::All(list(value)?.to_vec()))),
+            LogCall::Append(entry) => entry,
         };
         Ok(Some(match value {
             Value::Null | Value::Bool(true) => LogReturn::Done,
@@ -128,8 +144,9 @@ impl Recorded for Log {
         }))
     }
 
-    /// Replaces `returned` if the history declares that null means an unknown response. Here, null
-    /// already means that nothing was found, so it would be ambiguous and is refused.
+    /// Is called in place of `returned` if the history uses null for an unknown response (`--nil
+    /// unknown`). A read of an empty log may return null too. The two meanings cannot be told
+    /// apart, so a read that returned null is an error.
     fn returned_or_unknown(&self, call: &LogCall, value: &Value) -> Parsed<LogReturn> {
         if matches!(call, LogCall::Read) {
             non_null(value)?;
@@ -149,6 +166,9 @@ mod tests {
 
     #[test]
     fn a_log_keeps_the_laws() {
+        // Tests the laws that every specification must obey, for example that `effect` agrees with
+        // `advance`. The first list has initial values. Each row of the second has a process, an
+        // operation, its argument, and a list of responses to try.
         check::<Log>(
             &["null", "[1,2]"],
             &[

@@ -1,4 +1,4 @@
-//! A lock that several readers can hold at once, or one writer.
+//! The sequential specification of a lock that several readers can hold at once, or one writer.
 //!
 //! | operation | argument | answer |
 //! |---|---|---|
@@ -72,6 +72,8 @@ impl Specification for ReadersWriterLock {
         self.initial
     }
 
+    /// Returns the state after a call, or `None` if the lock cannot give this response in `state`.
+    /// `returned` is `None` if the response is unknown, so the call succeeds if it can.
     fn step(
         &self,
         state: &Holders,
@@ -92,15 +94,14 @@ impl Specification for ReadersWriterLock {
             Some(ReadersWriterReturn::Refused) => {
                 // A reader may be refused whenever the lock is held, because a writer may be
                 // waiting.
-                let can_be = after.is_none() || *call == ReadAcquire && *state != FREE;
-                can_be.then_some(*state)
+                let may_yield_to_writer = *call == ReadAcquire && *state != FREE;
+                (after.is_none() || may_yield_to_writer).then_some(*state)
             }
         }
     }
 
-    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
-    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
-    /// name.
+    /// Summarises what a call does in all states. The search for a linearization uses this to skip
+    /// orders.
     fn effect(
         &self,
         call: &ReadersWriterCall,
@@ -108,13 +109,18 @@ impl Specification for ReadersWriterLock {
     ) -> Effect<Holders> {
         let is_refused = returned == Some(&ReadersWriterReturn::Refused);
         let (from, to) = match call {
+            // Changes nothing, and is possible in every state except `FREE`.
             ReadAcquire if is_refused => return Effect::Avoid(FREE),
+            // Changes nothing, and is possible in two states. An effect can name only one.
             ReadRelease if is_refused => return Effect::Observe(None),
+            // Possible in every state, with a result that depends on the number of readers.
             ReadAcquire | ReadRelease if returned.is_none() => return Effect::Total,
+            // No summary fits.
             ReadAcquire | ReadRelease => return Effect::Other,
             WriteAcquire => (FREE, Writer),
             WriteRelease => (Writer, FREE),
         };
+        // A writer's call succeeds exactly in the state `from`, like a cas.
         if is_refused {
             Effect::Avoid(from)
         } else {
@@ -171,15 +177,21 @@ mod tests {
 
     #[test]
     fn a_readers_writer_lock_keeps_the_laws() {
+        // The laws are the rules that the checker assumes of every specification, such as that
+        // `effect` agrees with `step`.
+        let initial_values = ["null", "true", "2"];
+        // Each sample has a process, an operation, its argument, and a list of responses.
+        let samples = [
+            (0, "read-acquire", "null", "[null,true,false]"),
+            (1, "read-release", "null", "[null,false]"),
+            (2, "write-acquire", "null", "[null,false]"),
+            (3, "write-release", "null", "[null,false]"),
+        ];
+        let calls_after_unknown_response = 2;
         check_covering::<ReadersWriterLock>(
-            &["null", "true", "2"],
-            &[
-                (0, "read-acquire", "null", "[null,true,false]"),
-                (1, "read-release", "null", "[null,false]"),
-                (2, "write-acquire", "null", "[null,false]"),
-                (3, "write-release", "null", "[null,false]"),
-            ],
-            2,
+            &initial_values,
+            &samples,
+            calls_after_unknown_response,
         );
     }
 

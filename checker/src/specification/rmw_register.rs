@@ -1,4 +1,5 @@
-//! A register with read-modify-write operations, like an `AtomicLong` or a key in Redis.
+//! The sequential specification of a register with read-modify-write operations, like Java's
+//! `AtomicLong`, Hazelcast's `IAtomicLong`, or a key in Redis with `GETSET` and `INCRBY`.
 //!
 //! | operation | argument | answer |
 //! |---|---|---|
@@ -10,13 +11,14 @@
 //! | `increment`, `decrement` | null, for 1 and -1 | the new number |
 //! | `get-and-add` | the delta | the old number |
 //!
-//! If a swap or an add returns null, its response is unknown. The initial value is 0, or the one in
-//! the header; null always stands for it. Numbers wrap around at 64 bits. An add fails on a value
-//! that is not a number.
+//! The initial value is 0, unless the history's header gives another. Null has two meanings. As the
+//! response of a swap or an add, it says that the returned value is unknown. As a value that is
+//! read or written, it stands for the initial value.
 //!
-//! Unlike a [`super::Counter`], an `add` returns a number, so recorders must not repeat the
-//! argument there. (Java's `AtomicLong`, Hazelcast's `IAtomicLong`; `GETSET` and `INCRBY` in
-//! Redis.)
+//! Numbers wrap around at 64 bits. An add fails on a value that is not a number.
+//!
+//! Unlike the `add` of a [`super::Counter`], this one returns a number. So a recorder must not
+//! repeat the argument as the response, because that would be taken for the new number.
 
 use tribunal_histories::{Value, objects};
 
@@ -61,7 +63,8 @@ fn sum(state: &Value, delta: i64) -> Option<Value> {
 impl Specification for RmwRegister {
     type State = Value;
     type Call = RmwCall;
-    /// The old value for a swap, and the new one for an add.
+    /// The old value for a swap, and the new one for every add. `returned` converts the response of
+    /// a `get-and-add` to the new value.
     type Return = RegisterReturn<Value>;
 
     fn initial(&self) -> Value {
@@ -74,18 +77,18 @@ impl Specification for RmwRegister {
         call: &RmwCall,
         returned: Option<&RegisterReturn<Value>>,
     ) -> Option<Value> {
-        use RegisterReturn::{Done, Mismatch, Value as Told};
-        // `Told` is short for `RegisterReturn::Value`: a response with a value.
+        use RegisterReturn::{Done, Mismatch, Value as WithValue};
+        // `None` is an unknown outcome, and `Done` is a success without a value.
         match (call, returned) {
             (RmwCall::Register(call), _) => self.register.step(state, call, returned),
             (_, Some(Mismatch)) => None,
             (RmwCall::Swap(to), None | Some(Done)) => Some(to.clone()),
-            (RmwCall::Swap(to), Some(Told(was))) => (was == state).then(|| to.clone()),
+            (RmwCall::Swap(to), Some(WithValue(was))) => (was == state).then(|| to.clone()),
             (RmwCall::Add { delta, .. }, None) => {
                 Some(sum(state, *delta).unwrap_or_else(|| state.clone()))
             }
             (RmwCall::Add { delta, .. }, Some(Done)) => sum(state, *delta),
-            (RmwCall::Add { delta, .. }, Some(Told(seen))) => {
+            (RmwCall::Add { delta, .. }, Some(WithValue(seen))) => {
                 sum(state, *delta).filter(|sum| sum == seen)
             }
         }
@@ -95,11 +98,18 @@ impl Specification for RmwRegister {
         heap_size::value(state)
     }
 
-    /// Gives the search a hint. `Total` means possible in every state, and `Other` gives no hint.
-    /// `Observe` means read-only, in the given state or, with `None`, in states that it does not
-    /// name.
+    /// Summarises what a call does in all states. The search for a linearization uses this to skip
+    /// orders.
+    ///
+    /// | effect | meaning |
+    /// |---|---|
+    /// | `Observe` | changes nothing; is possible only in the given state, if one is given |
+    /// | `Replace` | writes this value in every state |
+    /// | `Change` | needs one value and writes another |
+    /// | `Total` | is possible in every state |
+    /// | `Other` | no summary fits |
     fn effect(&self, call: &RmwCall, returned: Option<&RegisterReturn<Value>>) -> Effect<Value> {
-        use RegisterReturn::{Done, Mismatch, Value as Told};
+        use RegisterReturn::{Done, Mismatch, Value as WithValue};
         let change = |from: &Value, to: &Value| {
             if from == to {
                 Effect::Observe(Some(from.clone()))
@@ -110,10 +120,10 @@ impl Specification for RmwRegister {
         match (call, returned) {
             (RmwCall::Register(call), _) => self.register.effect(call, returned),
             (RmwCall::Swap(to), None | Some(Done)) => Effect::Replace(to.clone()),
-            (RmwCall::Swap(to), Some(Told(was))) => change(was, to),
+            (RmwCall::Swap(to), Some(WithValue(was))) => change(was, to),
             (RmwCall::Add { delta: 0, .. }, None | Some(Done)) => Effect::Observe(None),
             (RmwCall::Add { .. }, None) => Effect::Total,
-            (RmwCall::Add { delta, .. }, Some(Told(seen))) => {
+            (RmwCall::Add { delta, .. }, Some(WithValue(seen))) => {
                 // The new value and the delta together determine the old value.
                 sum(seen, delta.wrapping_neg()).map_or(Effect::Other, |from| change(&from, seen))
             }
@@ -203,7 +213,9 @@ mod tests {
     #[test]
     fn a_register_that_is_changed_in_one_step_keeps_the_laws() {
         check::<RmwRegister>(
+            // The initial values.
             &["null", "5", "\"a\"", "9223372036854775807"],
+            // Each sample has a process, an operation, its argument, and a list of responses.
             &[
                 (0, "read", "null", "[null,1,\"a\"]"),
                 (0, "write", "1", "[null,1]"),

@@ -1,9 +1,18 @@
 //! Checks a history of transactions against isolation levels.
 //!
+//! A *level* is a guarantee, such as snapshot isolation, plus an `ExtraOrder` that it `keeps_to`:
+//! nothing, the order of each session, or real time. Each of these orders includes the one before,
+//! and the last two give the *strong* variants of the guarantee.
+//!
 //! `Analysis` keeps the versions and the dependency graphs, so that several levels can share them.
-//! Each check does the cheap steps first: anomalies that are not cycles, then cycles, and last a
-//! search for a version order. An *outline* is a cheap form of the dependency graph, which shows
-//! whether a forbidden cycle may exist.
+//! Each check does the cheap steps first:
+//!
+//! 1. Anomalies that are not cycles, such as aborted reads. These are the *findings* of the
+//!    versions.
+//! 2. Cycles. An *outline* is a cheap form of the dependency graph, which shows whether a forbidden
+//!    cycle may exist. Only then is the full graph built.
+//! 3. The rules of some levels that the graph does not express.
+//! 4. If the order of some versions is unknown, a search for one (`search_order`).
 
 use std::cell::OnceCell;
 
@@ -64,8 +73,8 @@ pub(super) enum LevelResult {
 }
 
 impl<'a> Analysis<'a> {
-    /// Finds the writer and the readers of each version. `nil` is the meaning of a read of nil;
-    /// `None` takes it from the transactions.
+    /// Finds the writer and the readers of each version. `nil` says whether a read of nil found the
+    /// initial value or an unknown one; `None` takes that from the transactions.
     ///
     /// # Errors
     ///
@@ -89,8 +98,8 @@ impl<'a> Analysis<'a> {
     pub fn levels(&self, known: &[(Level, bool)], limits: &Limits) -> Levels {
         let budget = Budget::new(limits);
         let mut levels = Levels::from_known(known);
-        // The cycles of the strongest order serve all levels. If the reads contradict each other
-        // (`is_broken`), there is no graph to build.
+        // Build the cycles with real-time edges first, because they serve all levels. If the reads
+        // contradict each other (`is_broken`), there is no graph to build.
         if !self.versions.is_broken {
             self.cyclic_part(ExtraOrder::Time);
         }
@@ -162,8 +171,10 @@ impl<'a> Analysis<'a> {
     }
 
     /// Returns the part of the graph in which to check the *rules of visibility*, which say that a
-    /// transaction that has seen one write must also see certain others. If all keys are lists, a
-    /// violation always closes a cycle, so the cycles are enough.
+    /// transaction that has seen one write must also see certain others.
+    ///
+    /// If all keys are lists, the cycles are enough. A reader that misses an append has a
+    /// read-write edge to its writer, and the path that makes that writer visible leads back.
     fn scope_of_visibility(&self, keeps_to: ExtraOrder) -> Scope<'_> {
         let all = self.versions.all;
         let are_lists = (0..all.keys.len() as u32).all(|key| all.is_list(key));
@@ -240,7 +251,7 @@ impl<'a> Analysis<'a> {
         }
 
         // The full graph is built only if its cheap outline may have a forbidden cycle.
-        let mut is_open = false;
+        let mut is_undecided = false;
         if self.may_have_cycle(level) {
             // For these guarantees, the kinds of the edges in the outline already decide whether a
             // cycle is forbidden. The caller needs no witness, so skip the full graph.
@@ -253,7 +264,8 @@ impl<'a> Analysis<'a> {
                 CycleResult::Cycle(cycle) => {
                     return LevelResult::Broken(explain::evidence(versions.all, &graph, &cycle));
                 }
-                CycleResult::Ended => is_open = true,
+                // The search for a cycle reached its limit of edges, so there may still be one.
+                CycleResult::Ended => is_undecided = true,
                 CycleResult::None => {}
             }
         }
@@ -268,7 +280,7 @@ impl<'a> Analysis<'a> {
             MonotonicAtomicView | ReadAtomic | Causal => {
                 let scope = self.scope_of_visibility(level.keeps_to);
                 match visible::find(versions, scope, level, explains) {
-                    LevelResult::Open(_) => is_open = true,
+                    LevelResult::Open(_) => is_undecided = true,
                     found => return found,
                 }
             }
@@ -278,27 +290,32 @@ impl<'a> Analysis<'a> {
             _ => {}
         }
 
-        if !is_open && versions.unordered_keys(level) == 0 {
+        if !is_undecided && versions.unordered_keys(level) == 0 {
             return LevelResult::Holds;
         }
         self.search_order(level, budget)
     }
 
-    /// Searches for an order of the versions whose order is unknown.
+    /// Searches for an order of the versions whose order is unknown. There are three attempts:
+    ///
+    /// 1. Guess that the versions follow real time, and look for a forbidden cycle.
+    /// 2. For a few transactions, at a level that the solver does not support, try all orders.
+    /// 3. Run the solver, `order::find`. If it does not support the level, it searches for a
+    ///    stronger one. An order then still proves this level, but a refutation proves nothing.
     fn search_order(&self, level: Level, budget: Option<&Budget<'_>>) -> LevelResult {
         let versions = &self.versions;
         let at = |guarantee| Level { guarantee, ..level };
-        // A level without a search of its own holds if a stronger one does. `guessed` is the level
-        // to try with versions in real-time order, and `decided` is the level to search for.
-        let (guessed, decided) = match level.guarantee {
+        let (level_for_guess, level_for_solver) = match level.guarantee {
             Prefix | SnapshotIsolation | RepeatableRead | Serializable => (level, level),
             UpdateSerializable => (level, at(Serializable)),
-            // The solver cannot search for these levels. Parallel snapshot isolation implies them,
-            // and is the easier test for a guess. Snapshot isolation implies that in turn, and has
-            // a search.
+            // The solver cannot search for these levels. Parallel snapshot isolation is one of them
+            // and implies the others, so it is the easier test for a guess. Snapshot isolation
+            // implies that in turn, and the solver supports it.
             _ => (at(ParallelSnapshotIsolation), at(SnapshotIsolation)),
         };
-        if self.has_no_forbidden_finding(guessed) && self.holds_in_time_order(guessed) {
+        if self.has_no_forbidden_finding(level_for_guess)
+            && self.holds_in_time_order(level_for_guess)
+        {
             return LevelResult::Holds;
         }
 
@@ -306,27 +323,34 @@ impl<'a> Analysis<'a> {
             return LevelResult::Open(None);
         };
         // Brute force can decide the level itself, but only for a few transactions.
-        if decided != level
+        if level_for_solver != level
             && let Some(small) = SmallHistory::new(versions, level)
         {
             let may_run = &mut || budget.may_run();
             return match small.holds(may_run) {
                 Some(true) => LevelResult::Holds,
                 Some(false) => LevelResult::Broken(Evidence::without_order(small.blamed(may_run))),
-                None => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
+                None => LevelResult::Open(Some(Limit::from_budget(budget, REASON_WITHOUT_LIMIT))),
             };
         }
 
         // The stronger level may be violated already. That says nothing about this level.
-        let is_refuted = || !self.has_no_forbidden_finding(decided) || self.may_have_cycle(decided);
-        if decided != level && is_refuted() {
+        let is_refuted = || {
+            !self.has_no_forbidden_finding(level_for_solver)
+                || self.may_have_cycle(level_for_solver)
+        };
+        if level_for_solver != level && is_refuted() {
             return LevelResult::Open(None);
         }
-        match order::find(versions, decided, budget) {
+        match order::find(versions, level_for_solver, budget) {
             OrderResult::Order(_) => LevelResult::Holds,
-            OrderResult::None(evidence) if decided == level => LevelResult::Broken(evidence),
+            OrderResult::None(evidence) if level_for_solver == level => {
+                LevelResult::Broken(evidence)
+            }
             OrderResult::None(..) => LevelResult::Open(None),
-            OrderResult::Unknown => LevelResult::Open(Some(Limit::from_budget(budget, UNSOUND))),
+            OrderResult::Unknown => {
+                LevelResult::Open(Some(Limit::from_budget(budget, REASON_WITHOUT_LIMIT)))
+            }
         }
     }
 
@@ -364,8 +388,9 @@ impl<'a> Analysis<'a> {
     }
 }
 
-/// The reason given for a search that ended without an answer, although it reached no limit.
-const UNSOUND: &str = "the checker found an order that turned out to be wrong";
+/// The fallback for `Limit::from_budget`, which normally names the limit that was reached. This is
+/// the reason if a search ended without an answer, although it reached none.
+const REASON_WITHOUT_LIMIT: &str = "the checker found an order that turned out to be wrong";
 
 /// The maximum number of transactions that a witness shows in full.
 const TRANSACTIONS_MAX: usize = 100;

@@ -1,6 +1,6 @@
 //! Decides any isolation level for a few transactions, directly from its definition. `analysis`
-//! uses this for the levels that the solver cannot search for. If the order of two versions is
-//! unknown, both orders are tried.
+//! uses this for the levels that its search for large histories (`order`) does not support. If the
+//! order of two versions is unknown, both orders are tried.
 //!
 //! For example, T1 and T2 both write x and y, and T3 reads the x of T1 and the y of T2. T3 sees
 //! both, so under read atomic T2 wrote x first, and T1 wrote y first. That is a cycle.
@@ -59,12 +59,12 @@ fn is_cyclic(relation: Relation) -> bool {
 }
 
 /// Returns the order of sessions or of real time among the transactions whose numbers are in
-/// `names`.
-fn extra_order(all: &Transactions, names: &[u32], keeps_to: ExtraOrder) -> Relation {
-    let mut before = vec![0; names.len()];
-    for (row, &one) in before.iter_mut().zip(names) {
+/// `txn_numbers`.
+fn extra_order(all: &Transactions, txn_numbers: &[u32], keeps_to: ExtraOrder) -> Relation {
+    let mut before = vec![0; txn_numbers.len()];
+    for (row, &one) in before.iter_mut().zip(txn_numbers) {
         let first = &all.txns[one as usize];
-        for (bit, &other) in names.iter().enumerate() {
+        for (bit, &other) in txn_numbers.iter().enumerate() {
             let second = &all.txns[other as usize];
             let is_by_session = first.process == second.process && one < other;
             let is_by_time = super::commit_event(first).is_some_and(|at| at < second.invoked);
@@ -91,19 +91,20 @@ struct SmallRead {
 }
 
 /// A partial order of each key's writers (`later`), and the writer that was chosen for each read so
-/// far (`seen`).
+/// far (`read_from`).
 #[derive(Clone)]
 struct VersionOrder {
     later: Vec<Relation>,
     /// By read: `None` until a writer is chosen, and `Some(None)` for the initial value.
-    seen: Vec<Option<Option<usize>>>,
+    read_from: Vec<Option<Option<usize>>>,
 }
 
 /// A few transactions, and the level to check.
 pub(super) struct SmallHistory {
     level: Level,
-    /// For each transaction here, its number in the whole history.
-    pub(super) names: Vec<u32>,
+    /// For each transaction here, its number in the whole history. Everything else in this file
+    /// uses indices into this list.
+    pub(super) txn_numbers: Vec<u32>,
     /// The order of sessions or of real time, as far as the level requires it.
     before: Relation,
     /// The writers of each key.
@@ -118,15 +119,15 @@ impl SmallHistory {
     pub(super) fn new(versions: &VersionIndex<'_>, level: Level) -> Option<SmallHistory> {
         let all = versions.all;
         let numbers = (0..all.txns.len() as u32).filter(|&txn| versions.took_effect[txn as usize]);
-        let names: Vec<u32> = numbers.take(TRANSACTIONS_MAX + 1).collect();
-        if names.len() > TRANSACTIONS_MAX {
+        let txn_numbers: Vec<u32> = numbers.take(TRANSACTIONS_MAX + 1).collect();
+        if txn_numbers.len() > TRANSACTIONS_MAX {
             return None;
         }
 
         let mut small = SmallHistory {
             level,
-            before: extra_order(all, &names, level.keeps_to),
-            names,
+            before: extra_order(all, &txn_numbers, level.keeps_to),
+            txn_numbers,
             writers: Vec::new(),
             reads: Vec::new(),
             later: Vec::new(),
@@ -140,21 +141,21 @@ impl SmallHistory {
         Some(small)
     }
 
-    /// Returns the position of a transaction in `names`, if it took effect.
-    fn number(&self, txn: u32) -> Option<usize> {
-        self.names.binary_search(&txn).ok()
+    /// Returns the position of a transaction in `txn_numbers`, if it took effect.
+    fn index_of(&self, txn: u32) -> Option<usize> {
+        self.txn_numbers.binary_search(&txn).ok()
     }
 
     /// Adds the writers of the next key, and their order as far as reads of a list show it.
     fn add_writers(&mut self, versions: &VersionIndex<'_>, key: u32) {
         let writes = versions.writes[versions.writes_of(key)].iter();
         let last = writes.filter(|write| write.is_final);
-        let last = last.filter_map(|write| Some((self.number(write.txn)?, write.position)));
+        let last = last.filter_map(|write| Some((self.index_of(write.txn)?, write.position)));
         let last: Vec<(usize, u32)> = last.collect();
         self.writers
             .push(last.iter().fold(0, |all, (txn, _)| all | 1 << txn));
 
-        let mut known = vec![0; self.names.len()];
+        let mut known = vec![0; self.txn_numbers.len()];
         if versions.all.is_list(key) {
             for &(one, position) in &last {
                 let after = last.iter().filter(|(_, other)| position < *other);
@@ -171,14 +172,14 @@ impl SmallHistory {
         for read in reads.filter(|read| read.is_sound) {
             let writer = match read.version {
                 INITIAL => None,
-                write => self.number(versions.writes[write as usize].txn),
+                write => self.index_of(versions.writes[write as usize].txn),
             };
             self.add_read(versions.all, read.place, vec![writer]);
         }
 
         // An ambiguous read has several possible writers.
         for read in versions.ambiguous(key) {
-            let writer = |&write: &u32| self.number(versions.writes[write as usize].txn);
+            let writer = |&write: &u32| self.index_of(versions.writes[write as usize].txn);
             let mut writers: Vec<_> = read.writes.iter().map(writer).collect();
             // The read may also have returned the initial value.
             if read.may_be_first {
@@ -189,7 +190,7 @@ impl SmallHistory {
     }
 
     fn add_read(&mut self, all: &Transactions, place: u32, writers: Vec<Option<usize>>) {
-        if let Some(txn) = self.number(all.txn_of(place)) {
+        if let Some(txn) = self.index_of(all.txn_of(place)) {
             let key = all.micros[place as usize].key as usize;
             self.reads.push(SmallRead {
                 place,
@@ -204,7 +205,7 @@ impl SmallHistory {
     pub(super) fn holds(&self, may_run: &mut dyn FnMut() -> bool) -> Option<bool> {
         let order = VersionOrder {
             later: self.later.clone(),
-            seen: vec![None; self.reads.len()],
+            read_from: vec![None; self.reads.len()],
         };
         self.search(order, may_run)
     }
@@ -212,8 +213,8 @@ impl SmallHistory {
     /// Removes one transaction after another while the rest still has no order, and returns the
     /// rest.
     pub(super) fn blamed(mut self, may_run: &mut dyn FnMut() -> bool) -> Vec<u32> {
-        let mut left: Vec<u32> = self.names.clone();
-        for txn in 0..self.names.len() {
+        let mut left: Vec<u32> = self.txn_numbers.clone();
+        for txn in 0..self.txn_numbers.len() {
             // Remove the transaction, with its own reads and all reads that may have seen it.
             let (before, writers) = (self.before.clone(), self.writers.clone());
             self.before.iter_mut().for_each(|row| *row &= !(1 << txn));
@@ -225,7 +226,7 @@ impl SmallHistory {
             self.reads = rest;
 
             if self.holds(may_run) == Some(false) {
-                left.retain(|it| *it != self.names[txn]);
+                left.retain(|it| *it != self.txn_numbers[txn]);
                 continue;
             }
 
@@ -249,11 +250,11 @@ impl SmallHistory {
         }
 
         // First choose a writer for every read.
-        let is_open = |place: &usize| order.seen[*place].is_none();
-        if let Some(place) = (0..self.reads.len()).find(is_open) {
-            for &writer in &self.reads[place].writers {
+        let is_open = |read: &usize| order.read_from[*read].is_none();
+        if let Some(read) = (0..self.reads.len()).find(is_open) {
+            for &writer in &self.reads[read].writers {
                 let mut next = order.clone();
-                next.seen[place] = Some(writer);
+                next.read_from[read] = Some(writer);
                 if self.search(next, may_run)? {
                     return Some(true);
                 }
@@ -327,9 +328,9 @@ impl SmallHistory {
 
     /// Completes an order so that it agrees with the known dependencies, if possible.
     fn complete_order(&self, order: &VersionOrder, known: &Dependencies) -> VersionOrder {
-        let mut left: TxnSet = (0..self.names.len()).fold(0, |all, txn| all | 1 << txn);
+        let mut left: TxnSet = (0..self.txn_numbers.len()).fold(0, |all, txn| all | 1 << txn);
         let mut order = order.clone();
-        let dependencies = union(&known.seen, &known.ww);
+        let dependencies = union(&known.wr, &known.ww);
         // Sort topologically. Prefer a transaction that no remaining `rw` edge leads to either.
         while left != 0 {
             let is_first = |relation: &Relation, txn: usize| {
@@ -347,13 +348,13 @@ impl SmallHistory {
 
     /// Returns the relations that follow from a partial order.
     fn dependencies(&self, order: &VersionOrder) -> Dependencies {
-        let none = vec![0; self.names.len()];
+        let none = vec![0; self.txn_numbers.len()];
         let mut known = Dependencies {
             ww: none.clone(),
-            seen: self.before.clone(),
+            wr: self.before.clone(),
             rw: none,
-            overtakes: false,
-            forgets: false,
+            has_lost_update: false,
+            misses_seen_writer: false,
         };
         for (later, writers) in order.later.iter().zip(&self.writers) {
             for txn in set_bits(*writers) {
@@ -364,23 +365,30 @@ impl SmallHistory {
         // The transaction of the last read, and the writers that it has seen so far.
         let mut reader = None;
         let mut visible: TxnSet = 0;
-        for (read, writer) in self.reads.iter().zip(&order.seen) {
+        for (read, writer) in self.reads.iter().zip(&order.read_from) {
             let Some(writer) = *writer else { continue };
-            let (mine, all) = (1 << read.txn, self.writers[read.key]);
+            let reader_bit: TxnSet = 1 << read.txn;
+            let all = self.writers[read.key];
             let later = &order.later[read.key];
             // The read missed all other writers that come after its own writer.
-            let missed = writer.map_or(all, |writer| later[writer] & all) & !mine;
+            let missed = writer.map_or(all, |writer| later[writer] & all) & !reader_bit;
             known.rw[read.txn] |= missed;
 
             if reader.replace(read.txn) != Some(read.txn) {
                 visible = 0;
             }
-            known.forgets |= missed & visible != 0;
+            // An earlier read of this transaction returned a write of a transaction that it misses
+            // now.
+            known.misses_seen_writer |= missed & visible != 0;
             if let Some(writer) = writer {
-                known.seen[writer] |= mine;
+                known.wr[writer] |= reader_bit;
                 visible |= 1 << writer;
             }
-            known.overtakes |= all & mine != 0 && set_bits(missed).any(|it| later[it] & mine != 0);
+
+            // An update is lost if the reader writes the key too, after a write that it missed.
+            let reader_writes_key = all & reader_bit != 0;
+            let precedes_reader = |writer: usize| later[writer] & reader_bit != 0;
+            known.has_lost_update |= reader_writes_key && set_bits(missed).any(precedes_reader);
         }
         known
     }
@@ -388,31 +396,40 @@ impl SmallHistory {
     /// Returns true if the level forbids these relations.
     fn is_broken(&self, known: &Dependencies) -> bool {
         use Guarantee::*;
-        let Dependencies { ww, seen, rw, .. } = known;
+        let Dependencies { ww, wr, rw, .. } = known;
         if self.level.guarantee == ReadUncommitted {
             return is_cyclic(union(ww, &self.before));
         }
 
-        let dependencies = union(seen, ww);
+        let dependencies = union(wr, ww);
         let reaches = closure(dependencies.clone());
         let then_maybe_rw = |one: &Relation| union(one, &compose(one, rw));
         // Every other level forbids a cycle of `ww` and `wr` edges (G1c), and most forbid more.
         !is_irreflexive(&reaches)
             || match self.level.guarantee {
                 ReadUncommitted | ReadCommitted => false,
-                MonotonicAtomicView => known.forgets,
-                ReadAtomic => !is_irreflexive(&compose(seen, rw)),
-                Causal => !is_irreflexive(&compose(&closure(seen.clone()), rw)),
-                CursorStability => known.overtakes,
+                MonotonicAtomicView => known.misses_seen_writer,
+                // A reader misses a write of a transaction that it read from.
+                ReadAtomic => !is_irreflexive(&compose(wr, rw)),
+                // The same, for a transaction that it depends on through a chain of reads.
+                Causal => !is_irreflexive(&compose(&closure(wr.clone()), rw)),
+                CursorStability => known.has_lost_update,
+                // A cycle with a single `rw` edge.
                 ParallelSnapshotIsolation => !is_irreflexive(&compose(&reaches, rw)),
-                Prefix => is_cyclic(union(&then_maybe_rw(seen), ww)),
+                // A cycle in which each `rw` edge follows a `wr` edge.
+                Prefix => is_cyclic(union(&then_maybe_rw(wr), ww)),
+                // A cycle without two `rw` edges in a row.
                 SnapshotIsolation => is_cyclic(then_maybe_rw(&dependencies)),
                 UpdateSerializable => self.breaks_update_serializability(&dependencies, rw),
+                // Any cycle. These two differ only in predicate reads, which the histories do not
+                // have.
                 RepeatableRead | Serializable => is_cyclic(union(&dependencies, rw)),
             }
     }
 
-    /// Returns true if a cycle has at most one `rw` edge of a transaction that only reads.
+    /// Returns true if a cycle has at most one `rw` edge of a transaction that only reads. This
+    /// level requires a serial order of the updates, and each read-only transaction must fit into
+    /// some such order. Two read-only transactions need not agree on it.
     fn breaks_update_serializability(&self, dependencies: &Relation, rw: &Relation) -> bool {
         let writers = self.writers.iter().fold(0, |all, writers| all | writers);
         let rw_of = |txns: TxnSet| -> Relation {
@@ -427,13 +444,14 @@ impl SmallHistory {
 /// The relations that follow from a version order.
 struct Dependencies {
     ww: Relation,
-    /// The `wr` relation, with the order of sessions or of real time.
-    seen: Relation,
+    /// The write-read edges, and also those of sessions or of real time. Every level above read
+    /// uncommitted treats them alike.
+    wr: Relation,
     rw: Relation,
     /// True if a key was written between another transaction's read of it and its write.
-    overtakes: bool,
+    has_lost_update: bool,
     /// True if a transaction misses a write of another that it has already seen.
-    forgets: bool,
+    misses_seen_writer: bool,
 }
 
 impl VersionOrder {

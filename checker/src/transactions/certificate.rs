@@ -4,6 +4,12 @@
 //! For example, the transaction at index 0 writes x=1, and the one at index 1 reads x=nil. The
 //! order `[1, 0]` proves serializability. The replay of `[0, 1]` fails, because the read would
 //! return 1.
+//!
+//! An order can prove three guarantees. Under serializability, a transaction is one step. Under
+//! snapshot isolation, it is two: it takes a snapshot, and later commits. *Prefix consistency* is
+//! like snapshot isolation, but allows lost updates, so overlapping transactions may write the same
+//! key. A level may also require the order to follow each client's session, or both sessions and
+//! real time (`keeps_to`).
 
 use rustc_hash::FxHashMap;
 use serde::{Deserialize, Serialize};
@@ -37,6 +43,7 @@ impl Analysis<'_> {
             _ => SnapshotIsolation,
         };
         let level = Level { guarantee, ..level };
+        // There is no proof if an anomaly or a cycle may violate the level.
         let versions = self.versions_for(level)?;
         let OrderResult::Order(order) = order::find(versions, level, &Budget::new(limits)) else {
             return None;
@@ -45,6 +52,7 @@ impl Analysis<'_> {
         // With snapshots, each transaction is two vertices of the order.
         let halves = 1 + u32::from(level.guarantee.has_snapshots());
         let txns = order.iter().map(|&vertex| vertex / halves);
+        // Leave out the aborted transactions, and those of unknown outcome that no other one read.
         let took_effect = txns.filter(|&txn| versions.took_effect[txn as usize]);
         let order = took_effect.map(|txn| versions.all.txns[txn as usize].invoked);
         let order = order.collect();
@@ -59,12 +67,12 @@ struct ReplayStore<'a> {
     /// True if transactions that overlap may write the same key.
     may_overlap: bool,
     /// By key, the written or appended values, as `(step of the commit, value)`.
-    held: Vec<Vec<(usize, Atom)>>,
+    versions_by_key: Vec<Vec<(usize, Atom)>>,
 }
 
 impl Certificate {
-    /// Verifies the certificate by replaying all transactions in its order. `nil` is the meaning of
-    /// a read of nil.
+    /// Verifies the certificate by replaying all transactions in its order. `nil` says whether a
+    /// read of nil found the initial value, or an unknown one.
     ///
     /// # Errors
     ///
@@ -77,6 +85,7 @@ impl Certificate {
         for (now, index) in self.order.iter().enumerate() {
             let result = match numbers.get(index) {
                 Some(&number) => replay.step(number, now),
+                // The certificate names an event that is not the invocation of a transaction.
                 None => Err("there is none that began there".to_owned()),
             };
             result.map_err(|why| format!("transaction {index}, step {now}: {why}"))?;
@@ -111,7 +120,7 @@ impl<'a> Replay<'a> {
                 all,
                 nil,
                 may_overlap: level.guarantee == Guarantee::Prefix,
-                held: vec![Vec::new(); all.keys.len()],
+                versions_by_key: vec![Vec::new(); all.keys.len()],
             },
             level,
             begun: vec![None; all.txns.len()],
@@ -139,8 +148,10 @@ impl<'a> Replay<'a> {
         self.latest_invocation = self.latest_invocation.max(txn.invoked);
 
         let before = self.last[txn.process as usize].replace(number);
-        let is_next = before.is_none_or(|before| before < number && self.has_ended[before]);
-        if self.level.keeps_to >= ExtraOrder::Sessions && !is_next {
+        // Transactions are numbered in order of invocation.
+        let follows_session = before.is_none_or(|before| before < number && self.has_ended[before]);
+        let must_follow_session = self.level.keeps_to >= ExtraOrder::Sessions;
+        if must_follow_session && !follows_session {
             return Err("it comes before what its client did before".to_owned());
         }
         Ok(())
@@ -151,6 +162,8 @@ impl<'a> Replay<'a> {
         if std::mem::replace(&mut self.has_ended[number], true) {
             return Err("it has taken effect before".to_owned());
         }
+        // The order has already begun a transaction that was really invoked after this one had
+        // completed. That contradicts real time.
         let is_late = super::commit_event(txn).is_some_and(|at| at < self.latest_invocation);
         if self.level.keeps_to == ExtraOrder::Time && is_late {
             return Err("it had completed before another began that comes first".to_owned());
@@ -166,41 +179,48 @@ impl ReplayStore<'_> {
     /// Runs a transaction that reads the snapshot of step `since`, and writes at step `now`.
     fn apply(&mut self, txn: u32, since: usize, now: usize) -> Result<(), String> {
         let all = self.all;
-        let mut own: Vec<(u32, Atom)> = Vec::new();
+        let mut own_writes: Vec<(u32, Atom)> = Vec::new();
+        // A *micro-operation* is one read or write of the transaction, and `place` is its index.
         for place in all.micros_of(txn) {
             let key = all.micros[place as usize].key;
-            let held = &self.held[key as usize];
-            let visible = held.partition_point(|&(step, _)| step <= since);
+            let versions = &self.versions_by_key[key as usize];
+            let visible = versions.partition_point(|&(step, _)| step <= since);
             let seen = match all.does(place) {
                 // First committer wins: another transaction wrote the key after this snapshot.
-                MicroEffect::Writes(_) if visible < held.len() && !self.may_overlap => {
+                MicroEffect::Writes(_) if visible < versions.len() && !self.may_overlap => {
                     return Err(format!("{} was written meanwhile", all.name(key)));
                 }
                 MicroEffect::Writes(value) => {
-                    own.push((key, value));
+                    own_writes.push((key, value));
                     continue;
                 }
                 MicroEffect::Reads(seen) => seen,
             };
 
             // A read sees the snapshot, followed by the writes of its own transaction.
-            let mine = own.iter().filter(|(it, _)| *it == key).map(|it| it.1);
-            let mut there = held[..visible].iter().map(|it| it.1).chain(mine);
+            let own_values = own_writes
+                .iter()
+                .filter(|(it, _)| *it == key)
+                .map(|&(_, value)| value);
+            let mut visible_values = versions[..visible]
+                .iter()
+                .map(|&(_, value)| value)
+                .chain(own_values);
             let is_right = match seen {
                 ReadResult::Unknown => true,
                 ReadResult::Nothing if self.nil == Nil::Unknown => true,
-                ReadResult::List(list) => there.eq(list.iter().copied()),
-                ReadResult::Nothing if all.is_list(key) => there.next().is_none(),
-                ReadResult::Nothing => there.last().unwrap_or(all.initial) == all.initial,
-                ReadResult::Value(value) => there.last().unwrap_or(all.initial) == value,
+                ReadResult::List(list) => visible_values.eq(list.iter().copied()),
+                ReadResult::Nothing if all.is_list(key) => visible_values.next().is_none(),
+                ReadResult::Nothing => visible_values.last().unwrap_or(all.initial) == all.initial,
+                ReadResult::Value(value) => visible_values.last().unwrap_or(all.initial) == value,
             };
             if !is_right {
                 return Err(format!("{} finds something else", all.shown(place)));
             }
         }
 
-        for (key, value) in own {
-            self.held[key as usize].push((now, value));
+        for (key, value) in own_writes {
+            self.versions_by_key[key as usize].push((now, value));
         }
         Ok(())
     }

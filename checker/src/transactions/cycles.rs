@@ -4,8 +4,12 @@
 //! For example, a graph has the cycles `wr, wr` (G1c) and `wr, rw` (G-single). The first is the
 //! witness at read committed and all stronger levels. Read uncommitted allows both.
 //!
-//! Strongly connected components decide in linear time whether there is a cycle, and all kinds but
-//! one. A cycle with a single read-write edge needs a search from each such edge. These searches
+//! The kinds of cycles are tried in this order: G0 (only `ww` edges), G1c (also `wr`), G-single
+//! (one `rw` edge), G-nonadjacent and G2-item (several). To find a cycle, take one *closing* edge
+//! of the kind that defines it, and search for a path *back* from its target to its source.
+//!
+//! For most kinds, strongly connected components show in linear time whether such a cycle exists.
+//! They cannot count edges, so G-single needs a search from each read-write edge. These searches
 //! are short, because they follow an order that is close to real time, and in which all other edges
 //! lead forward.
 //!
@@ -13,14 +17,18 @@
 //! cycle with several read-write edges may be reported though there is one with a single one. The
 //! cycle itself is always real.
 //!
-//! The kinds of edges are bits, defined in `graph`. Two need a word here. `ON` leaves a *junction*,
-//! a vertex that only bundles edges, and continues the edge before it. `UW` is a write-write edge
-//! that assumes that a transaction which read a version and wrote the key wrote the very next
-//! version.
+//! The kinds of edges are bits in an `EdgeMask`. In addition to `WW`, `WR` and `RW`, there are:
 //!
-//! A *walk* here is a path along edges, which may repeat vertices. A `WalkRule` is a small
-//! automaton that says which edge may come next. The mask `back` has the kinds of edges that may
-//! lead back to the start of a cycle.
+//! - `SO` and `RT`, for session order and real time.
+//! - `UW`, a write-write edge that holds only if updates cannot be lost. It assumes that a
+//!   transaction which read a version and wrote the key wrote the very next version.
+//! - `ON` ("onward"), which leaves a *junction*. That is a vertex that only saves edges: if 100
+//!   readers missed 100 appends, each reader has an `RW` edge to a junction, which has an `ON` edge
+//!   to each writer. So `RW` followed by `ON` counts as one `RW` edge.
+//!
+//! A *walk* is a path that may repeat vertices. A `WalkRule` is a small automaton that says which
+//! edge may come next. An *outline* (`BareGraph`) is the graph with only the targets and kinds of
+//! its edges.
 
 use std::collections::VecDeque;
 
@@ -71,8 +79,13 @@ fn dependencies(guarantee: Guarantee) -> EdgeMask {
     }
 }
 
-/// Returns the rule for the closed walks that a guarantee forbids. For some guarantees the rule
-/// misses some forbidden walks, and for others it also matches allowed ones.
+/// Returns the rule for the closed walks that a guarantee forbids. It matches every cycle that this
+/// file must find, but is inexact in two ways:
+///
+/// - For parallel snapshot isolation and update serializability, it also matches allowed cycles.
+/// - Monotonic atomic view, read atomic, causal consistency and cursor stability also forbid
+///   certain patterns with a read-write edge. The rule ignores those, and the caller checks them
+///   separately.
 fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     let back = dependencies(guarantee) | extra;
     match guarantee {
@@ -98,8 +111,8 @@ fn walk_rule(guarantee: Guarantee, extra: EdgeMask) -> WalkRule {
     }
 }
 
-/// Returns true if [`may_exist`] is exact for the guarantee. The other two guarantees forbid a
-/// cycle by its number of read-write edges, which their rules do not count.
+/// Returns true if every cycle that [`may_exist`] detects is really forbidden. The two exceptions
+/// forbid a cycle by its number of read-write edges, which a `WalkRule` does not count.
 pub(super) const fn is_decided_by_kinds(guarantee: Guarantee) -> bool {
     !matches!(guarantee, ParallelSnapshotIsolation | UpdateSerializable)
 }
@@ -132,9 +145,11 @@ fn find_with(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> CycleRe
         return CycleResult::None;
     }
 
-    // First G0, then G1c.
+    // Each pair has the kinds of the closing edge, and those of the path back.
     let dependencies = dependencies(guarantee);
-    for (closing, back) in [(WW | UW, dependencies & !WR), (WR, dependencies)] {
+    let g0 = (WW | UW, dependencies & !WR);
+    let g1c = (WR, dependencies);
+    for (closing, back) in [g0, g1c] {
         let back = back | extra;
         let sccs = graph.components(back);
         if sccs.has_cycle
@@ -161,20 +176,24 @@ fn find_with_rw(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> Cycl
         return edges.map_or(CycleResult::None, CycleResult::Cycle);
     }
 
-    // G-single.
+    // G-single. The other edges have no cycle, so they have a topological order, which limits the
+    // search.
     let ranks_of_back = Some(topo_ranks(graph, back));
     let single = CycleSearch::new(graph, &whole, back, ranks_of_back).shortest(ANY_RW);
     if matches!(single, CycleResult::Cycle(_)) || guarantee == ParallelSnapshotIsolation {
         return single;
     }
 
-    // A forbidden cycle has at most one read-write edge of a read-only transaction.
+    // Update serializability requires the updates to be serializable together with any one
+    // read-only transaction (Adya 1999, PL-3U). So a forbidden cycle has at most one `RO` edge.
     if guarantee == UpdateSerializable {
+        // First look for a cycle without any.
         let back = back | RW;
         let among_updates = graph.components(back);
         if among_updates.has_cycle {
             return CycleSearch::new(graph, &among_updates, back, None).shortest(RW);
         }
+        // Then look for one with exactly one, in the same way as for G-single.
         let whole = graph.components(back | RO);
         return CycleSearch::new(graph, &whole, back, Some(topo_ranks(graph, back))).shortest(RO);
     }
@@ -194,13 +213,13 @@ fn find_with_rw(graph: &TxnGraph, extra: EdgeMask, guarantee: Guarantee) -> Cycl
 pub(super) fn classify(graph: &TxnGraph, edges: &[u32]) -> Anomaly {
     let kinds = edges.iter().map(|&at| graph.edges[at as usize].kind);
     let all = kinds.clone().fold(0, |all, kind| all | kind);
-    let is_anti = |kind: EdgeMask| kind & ANY_RW != 0;
+    let is_rw = |kind: EdgeMask| kind & ANY_RW != 0;
     // An `ON` edge only continues the edge before it, so it is not a step of its own.
     let steps: Vec<EdgeMask> = kinds.filter(|&kind| kind != ON).collect();
-    let count = steps.iter().filter(|&&kind| is_anti(kind)).count();
+    let count = steps.iter().filter(|&&kind| is_rw(kind)).count();
     let next = steps.iter().cycle().skip(1);
     let mut pairs = steps.iter().zip(next);
-    let is_adjacent = pairs.any(|(one, next)| is_anti(*one) && is_anti(*next));
+    let is_adjacent = pairs.any(|(one, next)| is_rw(*one) && is_rw(*next));
 
     let kind = match count {
         0 if all & WR == 0 => CycleKind::G0,
@@ -227,6 +246,10 @@ pub(super) fn shortest_through(graph: &TxnGraph, closing: u32, back: EdgeMask) -
 
 /// Returns the shortest cycle that consists of an edge of the kinds `closing` and a path back along
 /// edges of these `kinds`.
+///
+/// `sccs` are the components along `kinds`, so every closing edge within one has a path back. The
+/// search therefore has a cycle before it first checks its limit, and `None` means that there is
+/// none.
 pub(super) fn shortest(
     graph: &TxnGraph,
     sccs: &SccMap,
@@ -315,8 +338,8 @@ impl<'a> CycleSearch<'a> {
     }
 
     /// Returns the number of transactions in the shortest cycle with this edge, if it is below
-    /// `fewer`.
-    fn cycle_length(&mut self, closing: &Edge, fewer: u32) -> Option<u32> {
+    /// `length_to_beat`.
+    fn cycle_length(&mut self, closing: &Edge, length_to_beat: u32) -> Option<u32> {
         self.searches += 1;
         self.reach(closing.to, self.weight(closing.to), u32::MAX);
         let mut queue = VecDeque::from([closing.to]);
@@ -329,12 +352,12 @@ impl<'a> CycleSearch<'a> {
                 self.visited += 1;
                 let Edge { to, kind, .. } = self.graph.edges[at as usize];
                 let weight = self.weight(to);
-                let leads = kind & self.back != 0
-                    && distance + weight < fewer
+                let is_worth_following = kind & self.back != 0
+                    && distance + weight < length_to_beat
                     && self.sccs.same_scc(to, closing.from)
                     && (to == closing.from || self.may_lead(to, closing.from))
                     && self.is_nearer(to, distance + weight);
-                if !leads {
+                if !is_worth_following {
                     continue;
                 }
                 self.reach(to, distance + weight, at);

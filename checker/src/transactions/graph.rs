@@ -4,9 +4,17 @@
 //! that is not a transaction. For example, 100 readers that missed 100 appends need 200 edges, not
 //! 10,000.
 //!
-//! For real time, a junction follows each run of completions, and leads to the next junction. For a
-//! key, take the last version that any transaction read. Its writer and its readers lead to a
-//! junction, which leads to the writers of all later versions.
+//! There are two uses:
+//!
+//! - Real time. Consecutive completions lead to one junction. That leads to the transactions that
+//!   begin next, and to the next junction.
+//! - Versions of unknown order. Reads of a list show the order of its appends, but only up to the
+//!   last one that was read. The others come later, in any order. So the writer and the readers of
+//!   that last version lead to a junction, which leads to all later writers.
+//!
+//! The graph has two forms. `TxnGraph` knows which read or write causes each edge, and can explain
+//! a cycle. Its *outline*, of the type `BareGraph`, lacks that, and is enough to detect one.
+//! `EdgeSink` builds either, and `find_sccs` finds the strongly connected components.
 
 use std::ops::Range;
 
@@ -31,8 +39,9 @@ pub(super) const RT: EdgeMask = 8;
 pub(super) const ON: EdgeMask = 16;
 /// Session order: the second transaction is its client's next after the first.
 pub(super) const SO: EdgeMask = 32;
-/// Write-write, unless updates may be lost: a transaction that read a version and then wrote the
-/// key is taken to have written the next version.
+/// The write-write edge of an update. If T1 read a version and then wrote the key, its write
+/// directly follows that version, and so precedes all other later writes. That is true only if no
+/// update is lost. So these edges count only at the isolation levels that forbid lost updates.
 pub(super) const UW: EdgeMask = 64;
 
 /// The placeholder for the micro-operation of an edge's end that has none.
@@ -44,10 +53,10 @@ pub(super) struct Edge {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) kind: EdgeMask,
-    /// The micro-operation (a read or a write) of `from` that causes the edge, at the edge's front
-    /// end.
+    /// The micro-operation (a read or a write) of `from` that causes the edge. An edge begins at
+    /// its front, and ends at its back.
     pub(super) front: u32,
-    /// The micro-operation of `to` that causes the edge, at the edge's back end.
+    /// The micro-operation of `to` that causes the edge.
     pub(super) back: u32,
 }
 
@@ -153,7 +162,7 @@ impl BareGraph {
 /// The edges of all `graphs` count, so a caller can add inferred edges without copying the known
 /// ones.
 pub(super) fn stable_order(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask) -> Vec<u32> {
-    let leads = |vertex: u32| {
+    let successors = |vertex: u32| {
         let graphs = graphs.iter().filter(move |graph| vertex < graph.vertices());
         let links = graphs.flat_map(move |graph| graph.edges_from(vertex).map(|at| graph.link(at)));
         links.filter_map(move |(to, kind)| (kind & along != 0).then_some(to))
@@ -161,7 +170,7 @@ pub(super) fn stable_order(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask)
     let vertices = graphs[0].vertices();
     // By vertex, the number of predecessors that are not placed yet.
     let mut before = vec![0_u32; vertices as usize];
-    for to in (0..vertices).flat_map(leads) {
+    for to in (0..vertices).flat_map(successors) {
         before[to as usize] += 1;
     }
 
@@ -176,7 +185,7 @@ pub(super) fn stable_order(txns: &[u32], graphs: &[&BareGraph], along: EdgeMask)
         }
         while let Some(vertex) = ready.pop() {
             order.push(vertex);
-            for to in leads(vertex) {
+            for to in successors(vertex) {
                 before[to as usize] -= 1;
                 if before[to as usize] == 0 && is_due[to as usize] {
                     ready.push(to);
@@ -240,14 +249,14 @@ impl WalkRule {
 
 /// The strongly connected component (SCC) of each vertex.
 pub(super) struct SccMap {
-    of: Vec<u32>,
+    component_of: Vec<u32>,
     count: u32,
     pub(super) has_cycle: bool,
 }
 
 impl SccMap {
     pub(super) fn same_scc(&self, one: u32, other: u32) -> bool {
-        self.of[one as usize] == self.of[other as usize]
+        self.component_of[one as usize] == self.component_of[other as usize]
     }
 }
 
@@ -264,7 +273,7 @@ pub(super) fn find_sccs(links: &BareGraph, walk: &WalkRule) -> SccMap {
         open: Vec::new(),
         path: Vec::new(),
         found: SccMap {
-            of: vec![UNSEEN; count as usize],
+            component_of: vec![UNSEEN; count as usize],
             count: 0,
             has_cycle: false,
         },
@@ -322,10 +331,10 @@ impl Tarjan<'_> {
             let low = self.low[to as usize];
             if low == UNSEEN {
                 self.enter(to);
-            } else if self.found.of[to as usize] == UNSEEN {
+            } else if self.found.component_of[to as usize] == UNSEEN {
                 // `to` was visited but has no component yet, so it is in the same one as `vertex`.
-                let mine = &mut self.low[vertex as usize];
-                *mine = low.min(*mine);
+                let own_low = &mut self.low[vertex as usize];
+                *own_low = low.min(*own_low);
             }
         }
     }
@@ -334,7 +343,7 @@ impl Tarjan<'_> {
     fn pass(&mut self, vertex: u32) {
         self.low[vertex as usize] = self.next;
         self.next += 1;
-        self.found.of[vertex as usize] = self.found.count;
+        self.found.component_of[vertex as usize] = self.found.count;
         self.found.count += 1;
     }
 
@@ -358,7 +367,7 @@ impl Tarjan<'_> {
         }
         let mut size = 0;
         while let Some(member) = self.open.pop() {
-            self.found.of[member as usize] = self.found.count;
+            self.found.component_of[member as usize] = self.found.count;
             size += 1;
             if member == vertex {
                 break;
@@ -422,13 +431,18 @@ impl EdgeSink {
 
     /// Adds an edge between two micro-operations, each with its transaction.
     #[inline]
-    pub(super) fn add(&mut self, kind: EdgeMask, front: TxnOp, back: TxnOp) {
-        let is_apart = |sccs: &SccMap| !sccs.same_scc(front.0, back.0);
-        match self.is_outline {
-            // Drop an edge from a vertex to itself, and an edge between components.
-            _ if front.0 == back.0 || self.sccs.as_ref().is_some_and(is_apart) => {}
-            true => self.links.push((front.0, pack_link(back.0, kind))),
-            false => self.edges.push(Edge::new(kind, front, back)),
+    pub(super) fn add(&mut self, kind: EdgeMask, source: TxnOp, target: TxnOp) {
+        let ((from, _), (to, _)) = (source, target);
+        // Drop an edge from a vertex to itself, and an edge between components.
+        let is_apart = |sccs: &SccMap| !sccs.same_scc(from, to);
+        if from == to || self.sccs.as_ref().is_some_and(is_apart) {
+            return;
+        }
+
+        if self.is_outline {
+            self.links.push((from, pack_link(to, kind)));
+        } else {
+            self.edges.push(Edge::new(kind, source, target));
         }
     }
 
@@ -449,23 +463,24 @@ pub(super) fn relate_by_time(all: &Transactions, took_effect: &[bool], sink: &mu
     let mut ends: Vec<(u64, u32)> = numbers.clone().filter_map(ends).collect();
     ends.sort_unstable();
     let mut ends = ends.into_iter().peekable();
+    // The latest junction, which all completions so far lead to.
     let mut last: Option<TxnOp> = None;
     for number in numbers {
         let begins = all.txns[number as usize].invoked;
         // All completions since the previous invocation lead to one new junction.
         let mut run: Option<TxnOp> = None;
         while let Some((_, before)) = ends.next_if(|&(end, _)| end < begins) {
-            let between = run.unwrap_or_else(|| sink.add_junction());
+            let junction = run.unwrap_or_else(|| sink.add_junction());
             // Chain the junctions, so that earlier completions also precede later invocations.
             if let (None, Some(last)) = (run, last) {
-                sink.add(RT, last, between);
+                sink.add(RT, last, junction);
             }
-            run = Some(between);
-            sink.add(RT, (before, NOWHERE), between);
+            run = Some(junction);
+            sink.add(RT, (before, NOWHERE), junction);
         }
         last = run.or(last);
-        if let Some(between) = last {
-            sink.add(RT, between, (number, NOWHERE));
+        if let Some(junction) = last {
+            sink.add(RT, junction, (number, NOWHERE));
         }
     }
 }

@@ -1,6 +1,11 @@
 //! The versions of each key, with their writers and readers, and the order of transactions that
 //! follows from them.
 //!
+//! Each write creates a *version*, which is identified by its index in `VersionIndex::writes`. A
+//! key is either a register, or a list whose writes are appends. Indexing also finds the anomalies
+//! that are not cycles, and keeps the first of each kind in `findings`. In their messages, T1 and
+//! T2 stand for the first and the second transaction that the finding names.
+//!
 //! | module | content |
 //! |---|---|
 //! | `index` | the writes and reads of each key, and reads that contradict their own transaction |
@@ -39,7 +44,7 @@ type ByValue = FxHashMap<Atom, u32>;
 /// The versions of every key.
 pub(super) struct VersionIndex<'a> {
     pub(super) all: &'a Transactions,
-    /// The meaning of a read of nil.
+    /// Says whether a read of nil found the initial value, or an unknown one.
     nil: Nil,
     /// All writes, grouped by key. Within a key, they are in the order of their transactions.
     pub(super) writes: Vec<KeyWrite>,
@@ -61,9 +66,10 @@ pub(super) struct KeyWrite {
     pub(super) place: u32,
     /// The number of earlier writes of its transaction to the same key.
     ordinal: u32,
-    /// For a list, the element's position in the longest read, or `UNREAD` if no read has it. A
-    /// register has no such positions, so the field links to the previous write of the same value
-    /// instead, and `UNREAD` then means that there is none.
+    /// The meaning depends on the key:
+    ///
+    /// - For a list, the element's position in the longest read, or `UNREAD` if no read has it.
+    /// - For a register, the previous write of the same value, or `UNREAD` if there is none.
     pub(super) position: u32,
     /// True if this is its transaction's last write to the key.
     pub(super) is_final: bool,
@@ -87,7 +93,8 @@ pub(super) struct KeyRead {
     pub(super) version: u32,
     /// True if the transaction also writes the key.
     updates: bool,
-    /// True if the read returned a possible version, and that version is known.
+    /// True if the read's version is known, and the read can take part in the dependency graph. A
+    /// read of an intermediate version is sound, although it is also reported as an anomaly.
     pub(super) is_sound: bool,
 }
 
@@ -151,13 +158,18 @@ impl<'a> VersionIndex<'a> {
     fn is_unordered(&self, key: u32, level: Level) -> bool {
         use Guarantee::*;
         if self.all.is_list(key) {
-            // Only these levels care about the order of appends that no transaction read.
+            // Appends that no transaction read can come last, in any order. But these two levels
+            // forbid writers of a key to overlap, and allow some cycles. There, one order of these
+            // appends may close a forbidden cycle while another does not.
             return matches!(
                 level.guarantee,
                 SnapshotIsolation | ParallelSnapshotIsolation
             ) && self.unread_appends(key).len() > 1;
         }
 
+        // Two versions of a register have a known order only if a transaction read one and wrote
+        // the other. So the whole order is known only if these links form a single chain, without
+        // forks or doubts.
         let register = &self.keys[key as usize];
         register.loses_updates || !register.ambiguous.is_empty() || self.count_chains(key) > 1
     }
@@ -225,9 +237,11 @@ impl<'a> VersionIndex<'a> {
         *write
     }
 
+    /// Reports a read of a value that no transaction wrote to the key.
     fn report_garbage(&mut self, key: u32, txn: u32, value: Atom) {
-        // Only the first garbage read is reported, so skip the search below.
-        if self.findings.search(Anomaly::GarbageRead).is_ok() {
+        // Only the first garbage read is reported, so skip the search below for later ones.
+        let is_reported = self.findings.search(Anomaly::GarbageRead).is_ok();
+        if is_reported {
             return;
         }
         let all = self.all;
@@ -258,12 +272,14 @@ impl<'a> VersionIndex<'a> {
         });
     }
 
-    /// Reports a future or intermediate read, and returns true if the read is sound. `mine` is a
-    /// write of the reader's own transaction that the read saw before the write was made.
-    fn check_read(&mut self, read: &KeyRead, mine: Option<u32>) -> bool {
+    /// Reports a future or intermediate read, and returns true if the read is sound.
+    ///
+    /// `future_write` is a write of the reader's own transaction that the read saw before it was
+    /// made. No order can explain that, so such a read is not sound.
+    fn check_read(&mut self, read: &KeyRead, future_write: Option<u32>) -> bool {
         let (all, key) = (self.all, read.key);
-        if let Some(mine) = mine {
-            let place = self.writes[mine as usize].place;
+        if let Some(future_write) = future_write {
+            let place = self.writes[future_write as usize].place;
             self.findings.add(Anomaly::FutureRead, &[read.txn], &|| {
                 let (name, value) = (all.name(key), show_write(all, place));
                 format!("T1 read {value} from key {name} before it wrote that value itself")
@@ -340,9 +356,8 @@ impl<'a> VersionIndex<'a> {
         let range = self.writes_of(key);
         let writes = &self.writes[range.clone()];
         let end = writes.partition_point(|it| it.txn <= txn);
-        // An index into this key's writes, not a place of a micro-operation.
-        let place = end.checked_sub(1)?;
-        (writes[place].txn == txn).then_some((range.start + place) as u32)
+        let last = end.checked_sub(1)?;
+        (writes[last].txn == txn).then_some((range.start + last) as u32)
     }
 
     /// Returns true if a read of a list returned every append to it.

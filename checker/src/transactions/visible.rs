@@ -4,24 +4,26 @@
 //! For example, T1 writes x=1 and y=1, and T2 reads x=1 and then y=nil. T1 is visible to T2, so the
 //! second read violates all three. With the reads in the other order, monotonic atomic view holds.
 //!
-//! If a visible transaction wrote a key, a read of that key returns that version or a newer one
-//! (Biswas & Enea 2019, fig. 3). Where the order of versions is known, this is checked. Elsewhere
-//! it implies an order of two writes, and the level holds exactly if these edges close no cycle
-//! with the known ones. The check guesses a total order (`total_order`), and keeps only the edges
-//! that contradict it for the next guess.
+//! The rule is the same at all three levels (Biswas & Enea 2019, fig. 3): if a visible transaction
+//! wrote a key, a read of that key returns that version or a newer one. The levels differ in which
+//! transactions are visible; `check_all` has the table.
 //!
-//! A transaction is visible to those that read its writes (under monotonic atomic view, from that
-//! read on), and to later ones if sessions or real time count. Causal consistency makes this
-//! transitive. Vector clocks over the sessions track it, for a few sessions at a time so that
-//! memory stays small.
+//! For a list, the reads show the order of the versions, so the rule is checked directly. For a
+//! register, that order is unknown, so the rule *implies* an order. Say that T1 is visible to T3,
+//! T1 wrote x=1, and T3 reads the x=2 of T2. Then T1 wrote x before T2, which is a write-write edge
+//! from T1 to T2. The level holds exactly if all implied edges close no cycle with the known ones.
 //!
-//! If all keys are lists, a read that misses a visible write closes a cycle of the dependency
-//! graph. So once its cycles are known, the transactions that lie on none are left out.
+//! A history implies very many edges, so `find` avoids collecting them all:
 //!
-//! An *outline* (`BareGraph`) is the dependency graph with only the targets and kinds of its edges.
-//! A *junction* is a vertex that is no transaction, and only bundles edges. A level's `keeps_to`
-//! says whether the order must also follow sessions or real time. Those orders add the *extra*
-//! edges. `NOWHERE` marks a missing transaction or micro-operation.
+//! 1. Guess a total order of the transactions that agrees with the known edges, and with the
+//!    implied edges kept so far. If there is none, these edges have a cycle: a violation.
+//! 2. Apply the rule to every read. Keep only the implied edges that contradict the guess.
+//! 3. If there is no such edge, all edges agree with one total order, so they have no cycle and the
+//!    level holds. Otherwise, guess again.
+//!
+//! Transactions, writes, keys and sessions are all `u32` indexes, and `NOWHERE` stands for none. A
+//! `place` is an index among all micro-operations of the history. An `outline` is the dependency
+//! graph with only the targets and kinds of its edges.
 
 mod by_txn;
 mod total_order;
@@ -42,7 +44,7 @@ use total_order::TotalOrder;
 /// The maximum size of all clocks in one pass over the sessions: 128 MiB.
 const CLOCK_ENTRIES_MAX: usize = 1 << 25;
 
-/// The number of steps after which the check gives up if it has no sessions to use.
+/// The number of micro-operations that `check_ancestors` may visit before it gives up.
 const STEPS_MAX: usize = 50_000_000;
 
 /// The number of guesses after which all implied edges are kept, so that the guessing ends.
@@ -58,8 +60,7 @@ fn in_session(session: u32, txn: u32) -> u64 {
     u64::from(session) << 32 | u64::from(txn)
 }
 
-/// A read that did not see a write that was visible to its transaction. Both are positions of
-/// micro-operations.
+/// A read that did not see a write that was visible to its transaction. Both fields are places.
 #[derive(Clone, Copy)]
 struct MissedWrite {
     read: u32,
@@ -70,12 +71,15 @@ struct MissedWrite {
 #[derive(Clone, Copy)]
 pub(super) enum Scope<'a> {
     Whole(&'a BareGraph),
-    /// The edges that lie on cycles, in a history of lists.
+    /// Only the edges that lie on cycles. That is enough if all keys are lists. A missed append
+    /// then has a read-write edge from the reader to the writer, and the path that makes the writer
+    /// visible leads back. So a transaction on no cycle has no part in a violation.
     Cycles(&'a BareGraph),
 }
 
-/// Checks that every transaction saw all writes that were visible to it. The history must have no
-/// cycle of dependencies. If `explains` is false, the evidence may be empty.
+/// Checks that every transaction saw all writes that were visible to it. Every cycle of the
+/// dependency graph must have a read-write edge, because the caller reports the others. If
+/// `explains` is false, the evidence may be empty. The result `Open` means undecided.
 pub(super) fn find(
     versions: &VersionIndex<'_>,
     scope: Scope<'_>,
@@ -84,32 +88,32 @@ pub(super) fn find(
 ) -> LevelResult {
     let (Scope::Whole(outline) | Scope::Cycles(outline)) = scope;
     let mut check = VisibilityCheck::new(versions, scope, level);
+    // The edges of session order and of real time, if the level must respect those orders.
     let extra = extra_edges(level.keeps_to);
     for guess in 0.. {
         let along = WW | WR | extra;
-        let order = TotalOrder::new(versions, [outline, &check.inferred_graph()], along);
-        // The inferred order of writes closes a cycle with the known edges.
+        let order = TotalOrder::new(versions, [outline, &check.implied_graph()], along);
         let Some(order) = order else {
+            // The implied edges close a cycle with the known ones.
             return check.explain_cycle();
         };
         check.order = order;
         check.trusts_order = guess < GUESSES_MAX;
 
-        // `known` counts the pairs that were inferred so far. `is_known` is false if the check gave
-        // up.
-        let known = check.follows.len();
-        let is_known = check.check_all(outline, extra);
+        let implied_before = check.implied_edges.len();
+        let has_finished = check.check_all(outline, extra);
         match check.missed {
             Some(missed) if explains => return check.explain_missed(missed),
             Some(_) => return LevelResult::Broken(Evidence::without_order(Vec::new())),
             None => {}
         }
-        // After giving up, or with ambiguous reads, finding no violation proves nothing.
-        if !is_known || versions.is_ambiguous() {
+        // Finding no violation proves nothing if some reads were skipped. That happens after giving
+        // up, and for an ambiguous read: one whose value several transactions wrote.
+        if !has_finished || versions.is_ambiguous() {
             break;
         }
-        // No new edge was inferred, so the guessed order satisfies the level.
-        if check.follows.len() == known {
+        // No new edge was kept, so the guessed order satisfies the level.
+        if check.implied_edges.len() == implied_before {
             return LevelResult::Holds;
         }
     }
@@ -124,18 +128,21 @@ struct VisibilityCheck<'a, 'b> {
     in_scope: Vec<bool>,
     reads: ByTxn<KeyRead>,
     writes: ByTxn<FinalWrite>,
-    /// By key, the last indexed transaction that read it, and that read.
+    /// By key, the last transaction for which `index_reads` found a read of it, and the index of
+    /// that read in `reads`.
     read_of: Vec<(u32, u32)>,
-    /// True if the last indexed transaction read some key more than once, perhaps with different
-    /// results.
+    /// True if the last transaction given to `index_reads` read some key more than once, perhaps
+    /// with different results.
     reads_again: bool,
-    /// The inferred pairs `(earlier, later)` of writers of a register, each with the read that
-    /// implies their order.
-    follows: FxHashMap<(u32, u32), MissedWrite>,
+    /// The implied edges that were kept, as `(earlier writer, later writer)` of a register. Each
+    /// has the read that implies it.
+    implied_edges: FxHashMap<(u32, u32), MissedWrite>,
+    /// The first violation that needs no guess: a read returned a version that is certainly older
+    /// than a visible write.
     missed: Option<MissedWrite>,
     /// The current guess of the order.
     order: TotalOrder,
-    /// True if `follows` only gains the pairs that contradict `order`.
+    /// True if `implied_edges` only gains the edges that contradict `order`.
     trusts_order: bool,
     /// The writes of each key, sorted by session. Built on first use.
     by_session: Vec<SessionWrite>,
@@ -156,7 +163,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             in_scope,
             read_of: vec![(NOWHERE, 0); versions.all.keys.len()],
             reads_again: false,
-            follows: FxHashMap::default(),
+            implied_edges: FxHashMap::default(),
             missed: None,
             order: TotalOrder::default(),
             trusts_order: true,
@@ -164,7 +171,18 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Checks all transactions. Returns false if it gave up.
+    /// Applies the rule to all transactions. Returns false if it gave up. The writers that a
+    /// transaction read from are always visible to it, which `check_writers` covers. The rest
+    /// depends on the level, and on the order that it must also respect (`keeps_to`):
+    ///
+    /// | guarantee | order | also visible | checked by |
+    /// |---|---|---|---|
+    /// | monotonic atomic view | any | nothing | |
+    /// | read atomic | none | nothing | |
+    /// | read atomic | sessions | the earlier transactions of its session | `check_own_sessions` |
+    /// | read atomic | real time | those, and all that ended before it began | `check_with_clocks` |
+    /// | causal | none | the writers that those read from, and so on | only `check_ancestors` |
+    /// | causal | either | all that precede it by reads and that order | `check_with_clocks` |
     fn check_all(&mut self, outline: &BareGraph, extra: EdgeMask) -> bool {
         let is_transitive = self.level.guarantee == Guarantee::Causal;
         let has_sessions = self.level.keeps_to != ExtraOrder::Nothing;
@@ -179,18 +197,18 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
 
         if is_transitive {
-            self.check_sessions(outline, extra | WR);
+            self.check_with_clocks(outline, extra | WR);
         } else if self.level.keeps_to == ExtraOrder::Time {
             // Read atomic is not transitive through reads, so follow only the edges of sessions and
             // real time.
-            self.check_sessions(outline, extra);
+            self.check_with_clocks(outline, extra);
         } else {
             self.check_own_sessions();
         }
         true
     }
 
-    /// Returns the positions of a transaction's reads in `reads`.
+    /// Returns the indexes of a transaction's reads in `reads`.
     fn reads_of(&self, txn: u32) -> std::ops::Range<usize> {
         self.reads.of(txn)
     }
@@ -199,38 +217,40 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         self.reads.items[at]
     }
 
-    /// Requires a read to return a visible write, or a newer one.
+    /// Applies the rule to one read and one visible write of its key. This may set `missed`, or add
+    /// an implied edge.
     fn must_see(&mut self, read: KeyRead, write: u32) {
         let versions = self.versions;
-        let seen = versions.writes[write as usize];
-        if read.version == write || seen.txn == read.txn || self.missed.is_some() {
+        let visible = versions.writes[write as usize];
+        if read.version == write || visible.txn == read.txn || self.missed.is_some() {
             return;
         }
 
         let missed = MissedWrite {
             read: read.place,
-            write: seen.place,
+            write: visible.place,
         };
         if versions.all.is_list(read.key) {
-            // An append that no transaction read has the largest position, so it counts as missed.
-            if seen.position >= read.length {
+            // The list that was read ends before the visible element. An append that no transaction
+            // read has the largest position, so it counts as missed too.
+            if visible.position >= read.length {
                 self.missed = Some(missed);
             }
         } else if read.version == INITIAL {
             self.missed = Some(missed);
         } else {
             // The version that was read must be newer than the visible write.
-            let overwrote = versions.writes[read.version as usize].txn;
-            let is_ordered =
-                self.trusts_order && self.order.place(seen.txn) < self.order.place(overwrote);
-            if overwrote != seen.txn && !is_ordered {
-                self.follows.entry((seen.txn, overwrote)).or_insert(missed);
+            let earlier = visible.txn;
+            let later = versions.writes[read.version as usize].txn;
+            let fits_guess = self.trusts_order && self.order.rank(earlier) < self.order.rank(later);
+            if later != earlier && !fits_guess {
+                self.implied_edges.entry((earlier, later)).or_insert(missed);
             }
         }
     }
 
     /// Requires the reads of a transaction to see all writes of a visible `writer`. With `since`,
-    /// only the reads after that one count.
+    /// only the reads after that place count. `index_reads` must have been called for `txn`.
     fn must_see_all(&mut self, txn: u32, writer: u32, since: Option<u32>) {
         let counts = |read: &KeyRead| since.is_none_or(|since| since < read.place);
         let writes = self.writes.of(writer);
@@ -253,10 +273,9 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
 
         for at in writes {
             let (key, write) = self.writes.items[at];
-            // Here, `place` is an index into `self.reads`.
-            let (reader, place) = self.read_of[key as usize];
-            if reader == txn && counts(&self.read(place as usize)) {
-                self.must_see(self.read(place as usize), write);
+            let (reader, read_index) = self.read_of[key as usize];
+            if reader == txn && counts(&self.read(read_index as usize)) {
+                self.must_see(self.read(read_index as usize), write);
             }
         }
     }
@@ -266,12 +285,14 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         self.reads_again = false;
         for at in self.reads_of(txn) {
             let key = self.read(at).key;
-            let before = std::mem::replace(&mut self.read_of[key as usize], (txn, at as u32));
-            self.reads_again |= before.0 == txn;
+            let (last_reader, _) =
+                std::mem::replace(&mut self.read_of[key as usize], (txn, at as u32));
+            self.reads_again |= last_reader == txn;
         }
     }
 
-    /// Checks each transaction against the writers of the versions that it read.
+    /// Checks each transaction against the writers of the versions that it read. Under monotonic
+    /// atomic view, a writer is visible only from that read on.
     fn check_writers(&mut self) {
         let is_monotonic = self.level.guarantee == Guarantee::MonotonicAtomicView;
         for txn in 0..self.versions.all.txns.len() as u32 {
@@ -295,36 +316,37 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     /// false if it gave up.
     fn check_ancestors(&mut self) -> bool {
         let count = self.versions.all.txns.len();
+        // By writer, the last transaction that was checked against it.
         let mut visited = vec![NOWHERE; count];
         let mut steps = 0;
-        let mut back = Vec::new();
+        let mut to_visit = Vec::new();
         for txn in 0..count as u32 {
             if self.missed.is_some() {
                 break;
             }
 
-            // Only transactions from the first write that this one may have missed onwards can
-            // matter.
-            let first = |at| self.order.first_missed(self.versions, &self.read(at));
-            let Some(first) = self.reads_of(txn).filter_map(first).min() else {
+            // Find the earliest writer, in the guessed order, that a read of `txn` may have missed.
+            // Ancestors before that writer cannot matter, so the walk back stops there.
+            let first_missed = |at| self.order.first_missed(self.versions, &self.read(at));
+            let Some(lowest_rank) = self.reads_of(txn).filter_map(first_missed).min() else {
                 continue;
             };
 
             self.index_reads(txn);
-            back.push(txn);
-            while let Some(reader) = back.pop() {
+            to_visit.push(txn);
+            while let Some(reader) = to_visit.pop() {
                 for at in self.reads_of(reader) {
                     let version = self.read(at).version;
                     if version == INITIAL {
                         continue;
                     }
                     let writer = self.versions.writes[version as usize].txn;
-                    if self.order.place(writer) >= first
+                    if self.order.rank(writer) >= lowest_rank
                         && std::mem::replace(&mut visited[writer as usize], txn) != txn
                     {
                         steps += self.versions.all.micros_of(writer).len();
                         self.must_see_all(txn, writer, None);
-                        back.push(writer);
+                        to_visit.push(writer);
                     }
                 }
                 if steps > STEPS_MAX {
@@ -339,6 +361,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     fn check_own_sessions(&mut self) {
         let versions = self.versions;
         let txns = (0..).zip(&versions.all.txns);
+        // A transaction took effect if it committed, or if its outcome is unknown and it was read.
         let txns = txns.filter(|(number, _)| versions.took_effect[*number as usize]);
         let txns = txns.map(|(number, txn)| (txn.process, (txn.process, number)));
         let (_, by_session) = bucket_sort(versions.all.clients.len(), txns);
@@ -348,8 +371,8 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         for (session, txn) in by_session {
             for at in self.reads_of(txn) {
                 let read = self.read(at);
-                let (writer, write) = last_writes[read.key as usize];
-                if writer == session {
+                let (writing_session, write) = last_writes[read.key as usize];
+                if writing_session == session {
                     self.must_see(read, write);
                 }
             }
@@ -359,46 +382,54 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Checks each transaction against its predecessors in each session, along edges of these
-    /// kinds.
-    fn check_sessions(&mut self, outline: &BareGraph, along: EdgeMask) {
+    /// Checks each transaction against all from which a path of edges of the kinds `along` leads to
+    /// it.
+    ///
+    /// These kinds always include session order. So if a transaction is visible, all earlier ones
+    /// of its session are too, even if real time is the reason. A vector clock can therefore
+    /// describe the visible transactions. Its entry for a session is the last visible transaction
+    /// plus 1, or 0 if there is none.
+    fn check_with_clocks(&mut self, outline: &BareGraph, along: EdgeMask) {
         let (sessions, vertices) = (self.versions.all.clients.len() as u32, outline.vertices());
+        // To limit memory, each pass over the graph tracks only this many sessions.
         let at_once = (CLOCK_ENTRIES_MAX as u32 / vertices.max(1)).clamp(1, sessions.max(1));
-        let mut mine = vec![0; at_once as usize];
+        let mut clock = vec![0; at_once as usize];
 
-        // Each pass tracks `at_once` sessions. A clock entry is the last visible transaction of a
-        // session, plus 1.
-        for first in (0..sessions).step_by(at_once as usize) {
-            let mut known = vec![0_u32; (vertices * at_once) as usize];
-            for place in 0..vertices as usize {
-                let vertex = self.order.vertices[place];
+        for first_session in (0..sessions).step_by(at_once as usize) {
+            // One row for each vertex. The guessed order is topological, so a row is complete by
+            // the time that its vertex is visited.
+            let mut clocks = vec![0_u32; (vertices * at_once) as usize];
+            for rank in 0..vertices as usize {
+                let vertex = self.order.vertices[rank];
                 let is_in_scope = self.in_scope.get(vertex as usize) == Some(&true);
-                // A junction or a transaction out of scope has nothing to check. Without edges, it
-                // has no clock to pass on either.
+                // Some vertices are no transactions, and only bundle edges to keep the graph small.
+                // Such a vertex has nothing to check, and nor has a transaction out of scope.
+                // Without edges, it has no clock to pass on either.
                 if !is_in_scope && outline.edges_from(vertex).is_empty() {
                     continue;
                 }
 
                 let row =
                     |vertex: u32| (vertex * at_once) as usize..((vertex + 1) * at_once) as usize;
-                mine.copy_from_slice(&known[row(vertex)]);
+                clock.copy_from_slice(&clocks[row(vertex)]);
                 if let Some(txn) = self.versions.all.txns.get(vertex as usize) {
-                    self.check_txn(vertex, first, &mine);
+                    self.check_txn(vertex, first_session, &clock);
                     if self.missed.is_some() {
                         return;
                     }
-                    // For a session before `first`, the subtraction wraps round, so that it is out
-                    // of range too.
-                    if let Some(mine) = mine.get_mut(txn.process.wrapping_sub(first) as usize) {
-                        *mine = vertex + 1;
+                    // Add the transaction itself, if this pass tracks its session. For an earlier
+                    // session, the subtraction wraps round, so that it is out of range too.
+                    let column = txn.process.wrapping_sub(first_session) as usize;
+                    if let Some(entry) = clock.get_mut(column) {
+                        *entry = vertex + 1;
                     }
                 }
 
                 // Pass the clock on to the successors.
                 for (to, kind) in outline.edges_from(vertex).map(|at| outline.link(at)) {
                     if kind & along != 0 {
-                        for (theirs, &mine) in known[row(to)].iter_mut().zip(&mine) {
-                            *theirs = mine.max(*theirs);
+                        for (successors_entry, &entry) in clocks[row(to)].iter_mut().zip(&clock) {
+                            *successors_entry = entry.max(*successors_entry);
                         }
                     }
                 }
@@ -406,50 +437,58 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         }
     }
 
-    /// Checks the reads of a transaction with its clock, which begins at the session `first`.
-    fn check_txn(&mut self, txn: u32, first: u32, known: &[u32]) {
+    /// Checks the reads of a transaction against the writes that its clock shows as visible. The
+    /// clock's entries are for the sessions from `first_session` on.
+    fn check_txn(&mut self, txn: u32, first_session: u32, clock: &[u32]) {
         let versions = self.versions;
         for at in self.reads_of(txn) {
             let read = self.read(at);
-            // If few writes lie between the read and its version, checking them is cheaper than
-            // searching every session.
+            // Only a write that the guess puts between the version and its reader can contradict
+            // the guess. If there are few, checking them is cheaper than searching every session.
             if self.trusts_order && !versions.all.is_list(read.key) {
                 let between = self.order.between(versions, &read);
-                if between.len() <= 4 * known.len() {
-                    let heard_of = |&&(_, write): &&(u32, u32)| {
-                        let txn = versions.writes[write as usize].txn;
-                        let session = versions.all.txns[txn as usize].process;
-                        let last = known.get(session.wrapping_sub(first) as usize);
-                        last.is_some_and(|&last| txn < last)
+                if between.len() <= 4 * clock.len() {
+                    let is_visible = |&write: &u32| {
+                        let writer = versions.writes[write as usize].txn;
+                        let session = versions.all.txns[writer as usize].process;
+                        let entry = clock.get(session.wrapping_sub(first_session) as usize);
+                        entry.is_some_and(|&entry| writer < entry)
                     };
-                    let heard: Vec<u32> = between.iter().filter(heard_of).map(|it| it.1).collect();
-                    for write in heard {
+                    let writes = between.iter().map(|&(_rank, write)| write);
+                    let visible: Vec<u32> = writes.filter(is_visible).collect();
+                    for write in visible {
                         self.must_see(read, write);
                     }
                     continue;
                 }
             }
+            // A read that returned every append to a list has missed nothing.
             if !versions.is_newest(&read) {
-                self.check_by_session(read, first, known);
+                self.check_by_session(read, first_session, clock);
             }
         }
     }
 
-    /// Checks a read against the last write of its key in each session that is visible to the
-    /// reader.
-    fn check_by_session(&mut self, read: KeyRead, first: u32, known: &[u32]) {
+    /// Checks a read against the last visible write of its key in each session of the clock.
+    fn check_by_session(&mut self, read: KeyRead, first_session: u32, clock: &[u32]) {
         if self.by_session.is_empty() {
             self.by_session = self.writes_by_session();
         }
         let writes = self.versions.writes_of(read.key);
         let (mut at, end) = (writes.start, writes.end);
-        for (session, &last) in (first..).zip(known).filter(|(_, last)| **last > 0) {
-            let newest = in_session(session, last);
-            // Skip to the end of this session's visible writes. The entry before that is its newest
+        for (session, &entry) in (first_session..)
+            .zip(clock)
+            .filter(|(_, entry)| **entry > 0)
+        {
+            let (session_start, last_visible) =
+                (in_session(session, 0), in_session(session, entry));
+            // Skip to the end of this session's visible writes. The write before that is its newest
             // one, unless it belongs to an earlier session.
-            at += self.by_session[at..end].partition_point(|it| it.0 <= newest);
-            let last = self.by_session[writes.start..at].last();
-            if let Some(&(_, write)) = last.filter(|it| it.0 >= in_session(session, 0)) {
+            at +=
+                self.by_session[at..end].partition_point(|&(sort_key, _)| sort_key <= last_visible);
+            if let Some(&(sort_key, write)) = self.by_session[writes.start..at].last()
+                && sort_key >= session_start
+            {
                 self.must_see(read, write);
             }
         }
@@ -459,7 +498,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     /// A transaction without effect belongs to no session.
     fn writes_by_session(&self) -> Vec<SessionWrite> {
         let versions = self.versions;
-        let theirs = |(write, txn): (u32, u32)| {
+        let with_sort_key = |(write, txn): (u32, u32)| {
             let session = if versions.took_effect[txn as usize] {
                 versions.all.txns[txn as usize].process
             } else {
@@ -468,23 +507,23 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
             (in_session(session, txn + 1), write)
         };
         let txns = versions.writes.iter().map(|write| write.txn);
-        let mut writes: Vec<SessionWrite> = (0..).zip(txns).map(theirs).collect();
+        let mut writes: Vec<SessionWrite> = (0..).zip(txns).map(with_sort_key).collect();
         for key in 0..versions.all.keys.len() as u32 {
             writes[versions.writes_of(key)].sort_unstable();
         }
         writes
     }
 
-    /// Returns the inferred order of the writers of registers, as a graph.
-    fn inferred_graph(&self) -> BareGraph {
+    /// Returns the implied edges that were kept, as a graph.
+    fn implied_graph(&self) -> BareGraph {
         EdgeSink::outline(self.versions.all.txns.len(), &|sink| {
-            for &(one, other) in self.follows.keys() {
-                sink.add(WW, (one, NOWHERE), (other, NOWHERE));
+            for &(earlier, later) in self.implied_edges.keys() {
+                sink.add(WW, (earlier, NOWHERE), (later, NOWHERE));
             }
         })
     }
 
-    /// Explains the cycle that the inferred order of writes closes with the known edges.
+    /// Explains the cycle that the implied edges close with the known ones.
     fn explain_cycle(&self) -> LevelResult {
         let graph = self.graph(None);
         let along = WW | WR | extra_edges(self.level.keeps_to);
@@ -494,7 +533,7 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         let mut evidence = explain::evidence(self.versions.all, &graph, &edges);
         for edge in edges.iter().map(|&at| graph.edges[at as usize]) {
             if edge.kind == WW
-                && let Some(missed) = self.follows.get(&(edge.from, edge.to))
+                && let Some(missed) = self.implied_edges.get(&(edge.from, edge.to))
             {
                 self.explain_edge(*missed, &mut evidence);
             }
@@ -514,18 +553,20 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
         ));
     }
 
-    /// Builds the dependency graph with the inferred edges, and with a read-write edge for
+    /// Builds the dependency graph with the implied edges, and with a read-write edge for
     /// `missed`.
     fn graph(&self, missed: Option<MissedWrite>) -> TxnGraph {
         let (versions, all) = (self.versions, self.versions.all);
-        let mut follows: Vec<_> = self.follows.iter().collect();
-        follows.sort_unstable_by_key(|(ends, _)| **ends);
+        let mut implied_edges: Vec<_> = self.implied_edges.iter().collect();
+        implied_edges.sort_unstable_by_key(|(ends, _)| **ends);
         EdgeSink::graph(all.txns.len(), &|sink| {
             versions.relate_all(self.level.keeps_to, sink);
-            for &(&(one, other), missed) in &follows {
-                let place = versions.final_write(all.micros[missed.write as usize].key, other);
-                let place = place.map_or(NOWHERE, |write| versions.writes[write as usize].place);
-                sink.add(WW, (one, missed.write), (other, place));
+            for &(&(earlier, later), missed) in &implied_edges {
+                let later_write =
+                    versions.final_write(all.micros[missed.write as usize].key, later);
+                let place =
+                    later_write.map_or(NOWHERE, |write| versions.writes[write as usize].place);
+                sink.add(WW, (earlier, missed.write), (later, place));
             }
             if let Some(MissedWrite { read, write }) = missed {
                 sink.add(RW, (all.txn_of(read), read), (all.txn_of(write), write));
@@ -537,13 +578,15 @@ impl<'a, 'b> VisibilityCheck<'a, 'b> {
     fn explain_missed(&self, missed: MissedWrite) -> LevelResult {
         let graph = self.graph(Some(missed));
         // `front` and `back` are the micro-operations at the two ends of an edge.
-        let is_it = |edge: &super::graph::Edge| {
+        let is_missed_edge = |edge: &super::graph::Edge| {
             (edge.kind, edge.front, edge.back) == (RW, missed.read, missed.write)
         };
-        let place = graph.edges.iter().position(is_it);
-        let back = WR | extra_edges(self.level.keeps_to);
-        match place.and_then(|place| cycles::shortest_through(&graph, place as u32, back)) {
-            Some(it) => LevelResult::Broken(explain::evidence(self.versions.all, &graph, &it)),
+        let missed_edge = graph.edges.iter().position(is_missed_edge);
+        let kinds_back = WR | extra_edges(self.level.keeps_to);
+        match missed_edge.and_then(|at| cycles::shortest_through(&graph, at as u32, kinds_back)) {
+            Some(cycle) => {
+                LevelResult::Broken(explain::evidence(self.versions.all, &graph, &cycle))
+            }
             None => LevelResult::Open(None),
         }
     }

@@ -4,10 +4,28 @@
 //! A key that holds `[1]` may later hold `[1,2]`, which a read returns. So the state `[1]` matters.
 //! The state `[2]` does not, unless a read returns a value that begins with it.
 //!
-//! A *symbol* is the number of an interned value. It also serves as the number of the state with
-//! that value. The prefixes of a list already have symbols. The prefixes of a string have none, so
-//! each string reserves a range of state numbers, and a prefix's length is its offset in that
-//! range.
+//! The search handles states as numbers, so each prefix needs exactly one number. A *symbol* is the
+//! number of an interned value, and also serves as the number of the state with that value. The
+//! interner stores a list as a shorter list plus one element, so its prefixes already have symbols.
+//!
+//! To intern every prefix of a string would take quadratic space. Instead, `TextPrefixes` does
+//! this:
+//!
+//! 1. It interns the empty string, and each *fork*: a prefix after which two strings differ.
+//! 2. It sorts the strings, and gives each a *base*: the start of a range with one number per byte.
+//! 3. A prefix that is an interned string has that string's symbol. Any other prefix belongs to the
+//!    first string that begins with it. Its number is that string's base plus its own length.
+//!
+//! For example, "abcd" and "abx" have the fork "ab". B is a number above all symbols,
+//! `PrefixStates::FIRST`:
+//!
+//! ```text
+//! position  string  base   its prefixes without a symbol
+//! 0         ""      B
+//! 1         "ab"    B      "a" is B + 1
+//! 2         "abcd"  B + 2  "abc" is B + 2 + 3
+//! 3         "abx"   B + 6
+//! ```
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -22,51 +40,59 @@ pub(super) enum Prefixes {
 }
 
 pub(super) struct TextPrefixes {
-    /// The strings, each with the first state number of its prefixes. They are sorted, so a string
-    /// is followed by those that begin with it.
-    pub(super) prefixes: PrefixStates,
+    /// The base and the symbol of each string, by position. The strings are sorted, so a string is
+    /// followed by those that begin with it.
+    pub(super) strings: PrefixStates,
     /// For each string, the position after the last string that begins with it.
     ends: Vec<usize>,
     /// The position of each string, by its state. Nil is equivalent to the empty string.
     positions: FxHashMap<StateId, usize>,
-    /// Each string with its longest proper prefix among the strings. Longer strings come before
-    /// their prefixes.
-    fronts: Vec<(Symbol, Symbol)>,
+    /// Each string with its *parent*: the longest other string that it begins with, or nil. A
+    /// string comes before its parent.
+    parents: Vec<(Symbol, Symbol)>,
 }
 
 impl Prefixes {
-    /// Returns the result of appending `last` to `state`, if a recorded value begins with that
+    /// Returns the result of appending `suffix` to `state`, if a recorded value begins with that
     /// result.
-    pub(super) fn append(&self, table: &Interner, state: StateId, last: Symbol) -> Option<StateId> {
+    pub(super) fn append(
+        &self,
+        table: &Interner,
+        state: StateId,
+        suffix: Symbol,
+    ) -> Option<StateId> {
         match self {
             Prefixes::Lists => table
-                .find_pushed(Symbol::numbered(state), last)
+                .find_pushed(Symbol::numbered(state), suffix)
                 .map(Symbol::number),
-            Prefixes::Texts(texts) => texts.append(table, state, table.text(last)?),
+            Prefixes::Texts(texts) => texts.append(table, state, table.text(suffix)?),
         }
     }
 
-    /// Updates `lasts`, which has for each state the last event at which that state matters. If a
-    /// value matters up to some event, so do its prefixes, so each entry is raised to those of the
-    /// longer values.
-    pub(super) fn propagate(&self, table: &Interner, lasts: &mut Vec<u32>) {
-        // `lasts` reaches only to the highest symbol that matters. The prefixes of a list have
-        // lower symbols than the list, but those of a string need not, so make room for all
-        // symbols. If `lasts` is empty, there is nothing to spread.
-        if matches!(self, Prefixes::Texts(_)) && !lasts.is_empty() {
-            lasts.resize(lasts.len().max(table.len()), 0);
+    /// Updates `matters_until`, which has for each symbol the last time at which a call can see it.
+    /// If a read at time 9 returns `[1,2]`, then `[1]` matters until 9 too, because an append may
+    /// lead from it to `[1,2]`. So this raises the time of each prefix to that of the longer
+    /// values.
+    pub(super) fn propagate(&self, table: &Interner, matters_until: &mut Vec<u32>) {
+        // `matters_until` reaches only to the highest symbol that matters. The prefixes of a list
+        // have lower symbols than the list, but those of a string need not, so make room for all
+        // symbols. If `matters_until` is empty, there is nothing to spread.
+        if matches!(self, Prefixes::Texts(_)) && !matters_until.is_empty() {
+            matters_until.resize(matters_until.len().max(table.len()), 0);
         }
         let spread = |(longer, shorter): (Symbol, Symbol)| {
-            // The index of a symbol's entry in `lasts`.
-            let last = |symbol: Symbol| symbol.number() as usize;
-            let longer = lasts.get(last(longer)).copied().unwrap_or_default();
-            if let Some(shorter) = lasts.get_mut(last(shorter)) {
-                *shorter = longer.max(*shorter);
+            let index = |symbol: Symbol| symbol.number() as usize;
+            let longer_until = matters_until
+                .get(index(longer))
+                .copied()
+                .unwrap_or_default();
+            if let Some(shorter_until) = matters_until.get_mut(index(shorter)) {
+                *shorter_until = longer_until.max(*shorter_until);
             }
         };
         match self {
             Prefixes::Lists => table.list_prefixes().for_each(spread),
-            Prefixes::Texts(texts) => texts.fronts.iter().copied().for_each(spread),
+            Prefixes::Texts(texts) => texts.parents.iter().copied().for_each(spread),
         }
     }
 }
@@ -77,67 +103,79 @@ impl TextPrefixes {
     pub(super) fn new(table: &mut Interner) -> Option<Self> {
         name_forks(table);
         let texts = sorted_texts(table);
+        let text_at = |position: usize| texts[position].0;
+        let symbol_at = |position: usize| texts[position].1;
 
         // The strings that begin with a given string form a range, and these ranges nest like
         // brackets.
         let mut ends = vec![0; texts.len()];
-        let mut fronts = Vec::new();
+        let mut parents = Vec::new();
         // A stack with the positions of the previous string and of its prefixes.
         let mut open: Vec<usize> = Vec::new();
         for end in 0..=texts.len() {
             let has_ended = |first: &mut usize| {
                 let next = texts.get(end);
-                next.is_none_or(|(next, _)| !next.starts_with(texts[*first].0))
+                next.is_none_or(|(next, _)| !next.starts_with(text_at(*first)))
             };
             while let Some(first) = open.pop_if(has_ended) {
                 ends[first] = end;
-                let front = open.last().map_or(Symbol::NULL, |&it| texts[it].1);
-                fronts.push((texts[first].1, front));
+                let parent = open.last().map_or(Symbol::NULL, |&it| symbol_at(it));
+                parents.push((symbol_at(first), parent));
             }
             open.push(end);
         }
 
-        let prefixes = number_prefixes(&texts)?;
-        // Each entry has the first state number of a string's prefixes, and the state of the whole
-        // string.
-        let positions = prefixes.0.iter().map(|&(_, text)| text).zip(0..);
+        let strings = assign_bases(&texts)?;
+        let positions = strings.0.iter().map(|&(_base, symbol)| symbol).zip(0..);
         Some(TextPrefixes {
+            // The empty string is at position 0.
             positions: positions.chain([(Symbol::NULL.number(), 0)]).collect(),
-            prefixes,
+            strings,
             ends,
-            fronts,
+            parents,
         })
     }
 
     /// Returns the position of the first string that begins with a state's value, and that value.
-    pub(super) fn text<'a>(&self, table: &'a Interner, state: StateId) -> Option<(usize, &'a str)> {
-        // A state is either a numbered prefix, or the symbol of a whole string.
-        let Some(position) = self.prefixes.position(state) else {
+    pub(super) fn locate<'a>(
+        &self,
+        table: &'a Interner,
+        state: StateId,
+    ) -> Option<(usize, &'a str)> {
+        let Some(position) = self.strings.position(state) else {
+            // The state lies in no string's range, so it is the symbol of a whole string.
             let position = *self.positions.get(&state)?;
             let text = table.text(Symbol::numbered(state));
             return Some((position, text.unwrap_or_default()));
         };
-        let (first, text) = self.prefixes.0[position];
-        let text = table.text(Symbol::numbered(text))?;
-        Some((position, &text[..(state - first) as usize]))
+        let (base, symbol) = self.strings.0[position];
+        let text = table.text(Symbol::numbered(symbol))?;
+        Some((position, &text[..(state - base) as usize]))
     }
 
-    fn append(&self, table: &Interner, state: StateId, piece: &str) -> Option<StateId> {
-        let (position, front) = self.text(table, state)?;
-        // Among the strings that begin with `front`, find the first that continues with `piece`.
-        let rest = |text| &table.text(Symbol::numbered(text)).unwrap_or_default()[front.len()..];
-        let texts = &self.prefixes.0[position..self.ends[position]];
-        let &(first, text) = texts.get(texts.partition_point(|&(_, text)| rest(text) < piece))?;
+    fn append(&self, table: &Interner, state: StateId, suffix: &str) -> Option<StateId> {
+        let (position, current) = self.locate(table, state)?;
+        // Among the strings that begin with `current`, find the first that continues with `suffix`.
+        let candidates = &self.strings.0[position..self.ends[position]];
+        let rest_of =
+            |symbol| &table.text(Symbol::numbered(symbol)).unwrap_or_default()[current.len()..];
+        let first = candidates.partition_point(|&(_, symbol)| rest_of(symbol) < suffix);
+        let &(base, symbol) = candidates.get(first)?;
+
         // A whole string keeps its symbol. A proper prefix is numbered by its length.
-        Some(match rest(text).strip_prefix(piece)? {
-            "" => text,
-            _ => first + (front.len() + piece.len()) as StateId,
+        Some(match rest_of(symbol).strip_prefix(suffix)? {
+            "" => symbol,
+            _ => base + (current.len() + suffix.len()) as StateId,
         })
     }
 }
 
-/// Interns the empty string, and each prefix at which two strings diverge. Afterwards, all strings
-/// with a given prefix begin with the first of them.
+/// Interns the empty string and the forks.
+///
+/// Without the fork "ab", the prefix "a" would belong to "abcd", and would seem to lead only there,
+/// though it also leads to "abx". With the forks, all strings that begin with a prefix also begin
+/// with the string that it belongs to. So that one string can stand for the prefix in `ends` and in
+/// `propagate`.
 fn name_forks(table: &mut Interner) {
     let texts = sorted_texts(table);
     let pairs = texts.windows(2);
@@ -149,7 +187,7 @@ fn name_forks(table: &mut Interner) {
 
 /// Reserves a state number for each byte of each string. Returns `None` if there are not enough
 /// numbers.
-fn number_prefixes(texts: &[(&str, Symbol)]) -> Option<PrefixStates> {
+fn assign_bases(texts: &[(&str, Symbol)]) -> Option<PrefixStates> {
     let mut prefixes = Vec::new();
     let mut next = PrefixStates::FIRST;
     for (text, symbol) in texts {

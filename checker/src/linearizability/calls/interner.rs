@@ -1,6 +1,18 @@
-//! Assigns numbers to the calls and states of any specification. Calls with the same arguments and
-//! response share a number, their *class*. A *monitor* is an algorithm that decides linearizability
-//! for one kind of object, without trying all orders.
+//! Erases the types of a specification, so that one compiled checker of linearizability serves all
+//! kinds of object.
+//!
+//! `CallInterner` takes the typed calls on one object, and gives the same number to calls with the
+//! same arguments and response. That number is their *class*. The result is an `Object`, whose
+//! steps map the numbers of a state and of a class to the next state. Behind it, `SpecSteps` runs
+//! the typed specification, numbers each new state, and caches each step.
+//!
+//! `SpecSteps` also forwards some optional services, which a specification offers by implementing
+//! `Monitored`:
+//!
+//! - `monitor` decides linearizability for this kind of object without trying all orders.
+//! - `elements` and `project` reduce a container, such as a set or a queue, to the calls on a few
+//!   of its elements. That keeps a counterexample small.
+//! - `contradict` and `count_effects` find small counterexamples for objects that count.
 //!
 //! This file is compiled for each kind of object, so it contains only code that needs the types.
 //! [`untyped`] and [`HashIndex`] contain the rest.
@@ -32,7 +44,8 @@ pub(crate) struct ClassKey<C, R> {
     pub(crate) call: C,
     /// The response, or `None` if it is unknown.
     pub(crate) returned: Option<R>,
-    /// True if the call certainly took effect.
+    /// True if the call certainly took effect. Its response can still be unknown: a history may
+    /// declare that a completion with nil reveals nothing.
     pub(crate) completes: bool,
 }
 
@@ -54,6 +67,7 @@ pub(crate) struct CallInterner<S: Specification> {
 /// Runs a specification on numbered states and classes, and caches the steps.
 struct SpecSteps<S: Specification> {
     spec: S,
+    /// The call and the response of each class.
     keys: Vec<ClassKeyOf<S>>,
     states: Mutex<StateTable<S::State>>,
     /// The size of the state table before any search, when it has only the initial state and the
@@ -68,12 +82,12 @@ struct SpecSteps<S: Specification> {
 #[derive(Clone)]
 pub(crate) struct SpecHooks<S: Specification> {
     pub(crate) show: fn(&S, &S::State) -> Value,
-    /// Returns the extra knowledge about the specification: its monitor, and its view of elements
-    /// and counts.
+    /// Returns the specification's optional services. `Unmonitored` offers none.
     pub(crate) monitored: fn(&S) -> &dyn Monitored<S>,
 }
 
 impl Object {
+    /// Converts typed calls into an object, and the numbered calls on it.
     pub(crate) fn of_calls<S: Specification>(
         spec: S,
         calls: &[TimedCallOf<S>],
@@ -129,15 +143,15 @@ impl<S: Specification> CallInterner<S> {
 
     /// Returns an object of `spec` with only these classes, and their numbers in it.
     pub(crate) fn subset(&self, spec: S, classes: &[u32]) -> (Object, Vec<u32>) {
-        // The steps hold the call and the response of each class.
-        let named = &self.steps;
-        named.subset(spec, classes, &|_, returned| returned.clone())
+        self.steps
+            .subset(spec, classes, &|_, returned| returned.clone())
     }
 
     pub(crate) fn len(&self) -> usize {
         self.classes.len()
     }
 
+    /// Returns the class of a call, and adds the class if it is new.
     pub(crate) fn intern(&mut self, key: ClassKeyOf<S>) -> u32 {
         let hash = hash_of(&key);
         let known = |class: u32| self.steps.keys[class as usize] == key;
@@ -145,9 +159,9 @@ impl<S: Specification> CallInterner<S> {
             return class;
         }
 
-        // In a prefix of the history, the call may still be open, so it also needs a class without
-        // its response.
-        let unknown = if key.completes {
+        // The checker also looks at prefixes of the history, in which this call may still be open.
+        // So it needs a second class, for the same call with unknown outcome.
+        let class_while_open = if key.completes {
             self.intern(ClassKey {
                 call: key.call.clone(),
                 returned: None,
@@ -162,16 +176,16 @@ impl<S: Specification> CallInterner<S> {
         self.classes.push(CallClass {
             effect,
             is_known: key.returned.is_some(),
-            unknown,
+            unknown: class_while_open,
         });
         self.steps.keys.push(key);
         self.numbers.add(hash)
     }
 
     pub(crate) fn into_object(mut self) -> Object {
-        let named = &mut self.steps;
-        named.baseline = unlocked(&mut named.states).size();
-        named.bytes = AtomicUsize::new(named.baseline.bytes);
+        let steps = &mut self.steps;
+        steps.baseline = unlocked(&mut steps.states).size();
+        steps.bytes = AtomicUsize::new(steps.baseline.bytes);
         Object {
             initial: 0,
             classes: self.classes,
@@ -276,9 +290,9 @@ impl<S: Specification> SpecSteps<S> {
         let effect = self.spec.effect(&key.call, returned);
         let states = unlocked(&mut self.states);
         match effect.map(|state| states.intern(&self.spec, &state)) {
-            // Without a response, the call may have found another state and changed nothing, but
-            // must still be in the order. `Change` would tell the engines that a completed call
-            // needs one particular state, so give no hint.
+            // Take a cas that completed with an unknown response. It must be in the order, but it
+            // may have found another value and changed nothing. `Change` would tell the search that
+            // the cas needs its expected value, so use `Other`, which promises nothing.
             Effect::Change { .. } if key.completes && returned.is_none() => Effect::Other,
             effect => effect,
         }
@@ -312,9 +326,9 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         let held = states.get(state).clone();
         let mut calls = classes.map(|class| self.call(class));
         let held = self.spec.carry_out(held, &mut calls)?;
-        let left = states.intern(&self.spec, &held);
+        let end = states.intern(&self.spec, &held);
         self.bytes.store(states.bytes(), Ordering::Relaxed);
-        Some(left)
+        Some(end)
     }
 
     fn clear_cache(&self) {
@@ -324,8 +338,8 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
     }
 
     fn monitor(&self, calls: &[Call], limiter: &mut Limiter<'_>) -> Option<Decision> {
-        let each = size_of::<Interval<CallRef<'_, S>>>();
-        if !limiter.reserve(calls.len() * each) {
+        let bytes_per_call = size_of::<Interval<CallRef<'_, S>>>();
+        if !limiter.reserve(calls.len() * bytes_per_call) {
             return None;
         }
         let mut intervals = Vec::with_capacity(calls.len());
@@ -339,14 +353,14 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         self.monitored().monitor(&intervals, limiter)
     }
 
+    /// Indexes the elements of a container that each class adds, removes or sees.
     fn elements(&self, limiter: &mut Limiter<'_>) -> Option<ElementIndex> {
-        let about = |class: usize| {
+        let usage_of = |class: usize| {
             let key = &self.keys[class];
             self.monitored().usage(&key.call, key.returned.as_ref())
         };
-        // True if responses list all elements, as the reads of a set do.
         let lists_all = self.monitored().lists_all();
-        index_elements(self.keys.len(), lists_all, &about, limiter)
+        index_elements(self.keys.len(), lists_all, &usage_of, limiter)
     }
 
     /// Returns the object with only these `elements`, and the numbers that `classes` have in it.
@@ -359,13 +373,14 @@ impl<S: Specification> DynSteps for SpecSteps<S> {
         keeps: &dyn Fn(u32, usize) -> bool,
     ) -> Option<(Object, Vec<u32>)> {
         let monitored = self.monitored();
-        let of_these = monitored.restrict_to(elements);
-        let of_these = of_these.unwrap_or_else(|| self.spec.clone());
-        Some(self.subset(of_these, classes, &|class, returned| {
+        let restricted = monitored.restrict_to(elements);
+        let restricted = restricted.unwrap_or_else(|| self.spec.clone());
+        Some(self.subset(restricted, classes, &|class, returned| {
             monitored.filter_answer(returned, &|place| keeps(class, place))
         }))
     }
 
+    /// Returns whether no order can contain calls of both classes.
     fn contradict(&self, one: u32, other: u32) -> bool {
         let key = |class: u32| &self.keys[class as usize];
         self.monitored().contradict(key(one), key(other))

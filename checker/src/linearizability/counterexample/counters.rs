@@ -6,8 +6,10 @@
 //! is out of bounds after the first, given the calls between them that must have changed the
 //! number. The bounds are those of [`crate::monitors::bounds`], which finds the violating call.
 //! This file computes them from their definition for a single pair, by visiting all other calls.
-//! The evidence includes an optional call only if it could move the number towards the value that
-//! was seen.
+//!
+//! The proof, or *evidence*, has two kinds of calls. The *needed* ones certainly took effect. The
+//! *optional* ones may have taken effect between the two responses, and could move the number
+//! towards the value that was seen. Even with all of them, the second response is out of bounds.
 //!
 //! For example, `read -> 5`, `add 2` and `read -> 6` come in a row. After the first two, the number
 //! is at least 7, so these three are the evidence. An `add -1` that overlaps them would lower the
@@ -18,7 +20,7 @@ use super::evidence::KeyEvidence;
 use crate::linearizability::budget::Budget;
 use crate::linearizability::calls::object::{Call, Object};
 use crate::linearizability::engines::subhistory::StartState;
-use crate::monitors::bounds::Operation;
+use crate::monitors::bounds::Operation as CountEffect;
 use crate::sort::{sort_by_u64, sort_with};
 use crate::specification::TimedCall;
 use crate::specification::counter::{AddResult, Counter, CounterCall, CounterReturn};
@@ -70,18 +72,20 @@ fn out_of_bounds(
     }
     let counting = object.steps.count_effects()?;
 
+    // Reserve the memory for the lists below, and give up if that exceeds the limit.
     let mut share = budget.share();
-    let bytes = counting.effects.len() * size_of::<Option<Operation>>()
-        + calls.len() * (size_of::<Operation>() + 2 * size_of::<Shift>());
+    let bytes = counting.effects.len() * size_of::<Option<CountEffect>>()
+        + calls.len() * (size_of::<CountEffect>() + 2 * size_of::<Shift>());
     if !share.resize(bytes) {
         return None;
     }
 
-    let of = |call: &Call| counting.effects[call.class as usize];
+    // Calls with the same arguments and response have the same *class*, and so the same effect.
+    let effect_of = |call: &Call| counting.effects[call.class as usize];
     let (&last, others) = blamed.split_last()?;
     let bounds = BoundCheck {
         initial: counting.initial,
-        counted: calls.iter().map(of).collect::<Option<_>>()?,
+        effects_of_calls: calls.iter().map(effect_of).collect::<Option<_>>()?,
         calls,
         last,
     };
@@ -100,7 +104,9 @@ struct Shift {
 struct BoundCheck<'a> {
     initial: i128,
     calls: &'a [Call],
-    counted: Vec<Operation>,
+    /// For each call, the amount that it `adds`, and the count that it `leaves` behind, if its
+    /// response reveals that.
+    effects_of_calls: Vec<CountEffect>,
     last: u32,
 }
 
@@ -113,27 +119,29 @@ impl BoundCheck<'_> {
         let before = (0..begun as u32).filter(|&call| {
             self.value_after(call).is_some() && self.calls[call as usize].completed < last.invoked
         });
-        let mut firsts: Vec<u32> = before.collect();
+        let mut partners: Vec<u32> = before.collect();
         // Negating a key sorts in descending order, so the latest calls come first.
-        sort_by_u64(&mut firsts, |&call| {
+        sort_by_u64(&mut partners, |&call| {
             (!self.calls[call as usize].completed).into()
         });
-        firsts.truncate(PAIRS_MAX);
-        firsts.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
-        sort_by_u64(&mut firsts, |&call| (!call).into());
+        partners.truncate(PAIRS_MAX);
+        partners.extend(blamed.iter().filter(|&&it| self.value_after(it).is_some()));
+        sort_by_u64(&mut partners, |&call| (!call).into());
 
         // `None` stands for the initial value.
-        let firsts = firsts.into_iter().map(Some).chain([None]);
-        let mut firsts = firsts.take_while(|_| budget.may_run());
+        let partners = partners.into_iter().map(Some).chain([None]);
+        let mut partners = partners.take_while(|_| budget.may_run());
         let try_pair = |first, sign| self.try_pair(first, sign, budget);
         // The sign 1 tests a lower bound, and -1 an upper bound.
-        firsts.find_map(|first| try_pair(first, 1).or_else(|| try_pair(first, -1)))
+        partners.find_map(|first| try_pair(first, 1).or_else(|| try_pair(first, -1)))
     }
 
     /// Returns the count after a call, if the call completed and its response reveals the count.
     fn value_after(&self, call: u32) -> Option<i128> {
         let known = !self.calls[call as usize].is_unknown();
-        self.counted[call as usize].leaves.filter(|_| known)
+        self.effects_of_calls[call as usize]
+            .leaves
+            .filter(|_| known)
     }
 
     /// Returns the pair and the relevant calls between them, if `last` is out of bounds. Without
@@ -142,12 +150,14 @@ impl BoundCheck<'_> {
     fn try_pair(&self, first: Option<u32>, sign: i128, budget: &Budget<'_>) -> Option<KeyEvidence> {
         let last = self.calls[self.last as usize];
         // Subtract the call's own delta to get the count that it found.
-        let found = sign * (self.value_after(self.last)? - self.counted[self.last as usize].adds);
+        let found =
+            sign * (self.value_after(self.last)? - self.effects_of_calls[self.last as usize].adds);
         if first.is_some_and(|first| self.calls[first as usize].completed >= last.invoked) {
             return None;
         }
 
         let start = sign * first.map_or(Some(self.initial), |first| self.value_after(first))?;
+        // `last` must have found at least `bound`.
         let mut bound = start
             + self
                 .shifts(first, sign)
@@ -191,11 +201,11 @@ impl BoundCheck<'_> {
                 return None;
             }
 
-            let adds = sign * self.counted[number as usize].adds;
-            let is_after = first_call.is_none_or(|first| first.completed < call.invoked);
-            let is_over = first_call.is_some_and(|first| call.completed < first.invoked);
-            let raises = adds > 0 && is_after && call.completed < last.invoked;
-            let may_lower = adds < 0 && !is_over && call.invoked <= last.completed;
+            let adds = sign * self.effects_of_calls[number as usize].adds;
+            let began_after_first = first_call.is_none_or(|first| first.completed < call.invoked);
+            let ended_before_first = first_call.is_some_and(|first| call.completed < first.invoked);
+            let raises = adds > 0 && began_after_first && call.completed < last.invoked;
+            let may_lower = adds < 0 && !ended_before_first && call.invoked <= last.completed;
             (raises || may_lower).then_some(Shift { adds, call: number })
         })
     }
@@ -212,7 +222,10 @@ impl BoundCheck<'_> {
         let needed = needed.iter().map(|&call| (call, true));
         let all = needed.chain(optional.iter().map(|&call| (call, false)));
         let later: Vec<_> = all.filter(|&(call, _)| Some(call) != first).collect();
-        let timed: Option<Vec<_>> = later.iter().map(|it| self.to_counter(it.0)).collect();
+        let timed: Option<Vec<_>> = later
+            .iter()
+            .map(|&(call, _)| self.to_counter(call))
+            .collect();
         let Some(timed) = timed else {
             return Recheck::OutOfBounds;
         };
@@ -237,7 +250,7 @@ impl BoundCheck<'_> {
     /// `i64`.
     fn to_counter(&self, call: u32) -> Option<TimedCall<CounterCall, CounterReturn>> {
         let timed = self.calls[call as usize];
-        let Operation { adds, leaves } = self.counted[call as usize];
+        let CountEffect { adds, leaves } = self.effects_of_calls[call as usize];
         let delta = i64::try_from(adds).ok()?;
         let returned = leaves.map_or(CounterReturn::Done, CounterReturn::Value);
         Some(TimedCall {

@@ -1,10 +1,16 @@
-//! Finds evidence for containers. The calls on a few elements are enough.
+//! Shrinks the counterexample of a container that is not linearizable to the calls on a few
+//! elements.
 //!
-//! If the history of a queue, a stack, a deque or a priority queue has an order, so have the calls
-//! on any subset of its elements, here called a *part*: leave out all other calls. Then a call that
-//! may have removed any element may have done nothing, and a call that found the container empty
-//! still does, or can be left out. So if the calls on some elements have no order, the whole
-//! history has none.
+//! An *order* here is a linearization. Suppose that the history of a queue, a stack, a deque or a
+//! priority queue has one. Take any subset of its elements, here called a *part*, and remove the
+//! calls on all other elements. The rest still has an order. Two kinds of call name no element:
+//!
+//! - A removal with unknown outcome stays. If it took an element outside the part, it now has no
+//!   effect, which its unknown outcome allows.
+//! - A call that found the container empty may stay or go. With fewer elements, it still finds it
+//!   empty.
+//!
+//! So if the calls on a part have no order, the whole history has none.
 //!
 //! A set or a log has the same property if reads return its whole content: with fewer elements, a
 //! read returns only these. (Bouajjani, Emmi, Enea and Hamza, "On Reducing Linearizability to State
@@ -13,10 +19,9 @@
 //! For example, a queue gets 1, 2 and 3 in a row, and then dequeues return 1, 3 and 2. The four
 //! calls on the elements 2 and 3 have no order, so the calls on 1 are not part of the evidence.
 //!
-//! Calls with the same arguments and response form a *class*, and share its number. A *move* is one
-//! decision of a search, such as to put a call next in the order. Moves also measure its work. A
-//! move visits one *configuration*, which is a partial order with its state, so the two are the
-//! same unit of work.
+//! `find` looks for such a part, `bisect` for the shortest prefix of the history that it refutes,
+//! and `shrink` removes its unnecessary elements. Each has a fixed allowance of work, measured in
+//! *moves*: decisions of a search, such as to put a call next in the order.
 
 use std::sync::Arc;
 
@@ -29,12 +34,12 @@ use crate::linearizability::calls::object::{Call, ElementIndex, Object, Usage};
 use crate::linearizability::engine_choice::KeyChecker;
 use crate::linearizability::engines::search::SearchStatus;
 
-/// The allowance of work for one `find`, `bisect` or `shrink`, counted in configurations of a
-/// search.
-const CONFIGURATIONS_MAX: u64 = 1 << 18;
-/// The work that is charged for a part that stays undecided.
-const CONFIGURATIONS_EACH: u64 = 1 << 14;
-/// The number of calls that take as long to visit as one configuration.
+/// The allowance for one `find`, `bisect` or `shrink`. The work is estimated by the next two
+/// constants; the moves that the searches really make are not counted.
+const ALLOWANCE: u64 = 1 << 18;
+/// The flat charge for a part whose search stays undecided.
+const CHARGE_IF_UNDECIDED: u64 = 1 << 14;
+/// The number of calls that take as long to filter as one move.
 const CALLS_PER_MOVE: u64 = 64;
 /// The maximum number of moves in the search of one part.
 const MOVES_EACH: u64 = 1 << 16;
@@ -45,9 +50,10 @@ const ELEMENTS_MAX: usize = 64;
 pub(crate) struct ElementSearch<'a> {
     object: &'a Arc<Object>,
     budget: &'a Budget<'a>,
+    /// The numbered elements, and those that each *class* of calls concerns. Calls have the same
+    /// class if they have the same arguments and response.
     index: ElementIndex,
-    /// The remaining allowance of work, in configurations.
-    left: u64,
+    allowance_left: u64,
 }
 
 /// A part: a subset of the container's elements.
@@ -73,17 +79,17 @@ pub(crate) struct SubObject {
 impl<'a> ElementSearch<'a> {
     /// Returns `None` if the elements of the object cannot be left out one by one.
     pub(crate) fn new(object: &'a Arc<Object>, budget: &'a Budget<'a>) -> Option<Self> {
-        let held = budget.with_limiter(object, |limiter| object.steps.elements(limiter))?;
+        let index = budget.with_limiter(object, |limiter| object.steps.elements(limiter))?;
         Some(ElementSearch {
             object,
             budget,
-            index: held,
-            left: 0,
+            index,
+            allowance_left: 0,
         })
     }
 
     /// Finds elements whose calls have no order. Starts with the elements of the `blamed` calls,
-    /// and adds those of earlier calls.
+    /// which the checker named when it refuted the history, and adds those of earlier calls.
     pub(crate) fn find(&mut self, calls: &[Call], blamed: &[u32]) -> Option<ElementSet> {
         let mut part = ElementSet {
             elements: self.blamed_elements(calls, blamed),
@@ -93,7 +99,7 @@ impl<'a> ElementSearch<'a> {
         let begun = calls.partition_point(|call| last.is_none_or(|last| call.invoked <= last));
         let mut before = calls[..begun].iter().rev();
 
-        self.left = CONFIGURATIONS_MAX;
+        self.allowance_left = ALLOWANCE;
         loop {
             // Include the calls that found no element only if the others are not enough.
             for with_empty in [false, true] {
@@ -125,7 +131,7 @@ impl<'a> ElementSearch<'a> {
     /// Returns the index of the first prefix in which `part` has no order. `ends` has the last
     /// event of each prefix, and the last prefix is known to be refuted.
     pub(crate) fn bisect(&mut self, key: &KeyHistory, part: &ElementSet, ends: &[u32]) -> usize {
-        self.left = CONFIGURATIONS_MAX;
+        self.allowance_left = ALLOWANCE;
         let ends = &ends[..ends.len().saturating_sub(1)];
         // `calls` returns the calls of the prefix, and then the numbers of their operations.
         ends.partition_point(|&end| self.is_refuted(&key.calls(end).0, part) != Some(true))
@@ -133,7 +139,7 @@ impl<'a> ElementSearch<'a> {
 
     /// Leaves out unnecessary elements, and returns the remaining calls.
     pub(crate) fn shrink(&mut self, calls: &[Call], mut part: ElementSet) -> Option<SubObject> {
-        self.left = CONFIGURATIONS_MAX;
+        self.allowance_left = ALLOWANCE;
         let mut elements: Vec<u32> = part.elements.iter().copied().collect();
         elements.sort_unstable();
         for element in elements {
@@ -145,9 +151,9 @@ impl<'a> ElementSearch<'a> {
 
         let mut subset = self.project(calls, &part)?;
         // `None` lets the checker choose its algorithms.
-        let mut judge = KeyChecker::new(&subset.object, subset.calls.clone(), None);
-        if self.decide(&mut judge) == SearchStatus::Refuted {
-            subset.blame = judge.into_blame();
+        let mut checker = KeyChecker::new(&subset.object, subset.calls.clone(), None);
+        if self.decide(&mut checker) == SearchStatus::Refuted {
+            subset.blame = checker.into_blame();
         }
         Some(subset)
     }
@@ -180,12 +186,14 @@ impl<'a> ElementSearch<'a> {
 
         for (call, listed) in lists() {
             let begun = calls.iter().take_while(|it| it.invoked <= call.completed);
-            let mut put: FxHashSet<u32> = begun.filter_map(|it| self.element(it)).collect();
-            // Blame an element that is listed twice, or was never added.
-            elements.extend(listed.iter().find(|element| !put.remove(element)));
+            let mut unmatched: FxHashSet<u32> = begun.filter_map(|it| self.element(it)).collect();
+            // Match each listed element with an earlier call on it. The first one without a match
+            // was never added, or is listed twice.
+            let unexplained = listed.iter().find(|element| !unmatched.remove(element));
+            elements.extend(unexplained);
 
-            // Blame an element that only another list has, and the first position at which the two
-            // lists differ.
+            // Compare with each other list. Take an element that only the other list has, and the
+            // two elements at the first position where the lists differ.
             let these: FxHashSet<u32> = listed.iter().copied().collect();
             for (_, others) in lists() {
                 elements.extend(others.iter().find(|element| !these.contains(element)));
@@ -199,38 +207,38 @@ impl<'a> ElementSearch<'a> {
 
     /// Returns the calls that concern a part, in order of invocation.
     fn calls_of(&self, calls: &[Call], part: &ElementSet) -> Vec<u32> {
-        let is_of = |(_, call): &(u32, &Call)| match self.usage(call) {
+        let is_kept = |(_, call): &(u32, &Call)| match self.usage(call) {
             Usage::Element(element) => part.elements.contains(element),
             Usage::Any | Usage::Listed(_) => true,
             Usage::None => part.with_empty && !call.is_unknown(),
             Usage::Whole => false,
         };
-        let of = (0..).zip(calls).filter(is_of);
-        of.map(|(number, _)| number).collect()
+        let kept = (0..).zip(calls).filter(is_kept);
+        kept.map(|(number, _)| number).collect()
     }
 
     /// Returns whether the calls on a part have no order, or `None` if a limit was reached.
     fn is_refuted(&mut self, calls: &[Call], part: &ElementSet) -> Option<bool> {
         let cost = calls.len() as u64 / CALLS_PER_MOVE;
-        self.left = self.left.saturating_sub(cost);
-        if self.left == 0 || !self.budget.may_run() {
+        self.allowance_left = self.allowance_left.saturating_sub(cost);
+        if self.allowance_left == 0 || !self.budget.may_run() {
             return None;
         }
         let subset = self.project(calls, part)?;
-        let mut judge = KeyChecker::new(&subset.object, subset.calls, None);
-        self.decide(&mut judge).is_refuted()
+        let mut checker = KeyChecker::new(&subset.object, subset.calls, None);
+        self.decide(&mut checker).is_refuted()
     }
 
     /// Returns the calls on a part, as an object with only that part's elements.
     fn project(&self, calls: &[Call], part: &ElementSet) -> Option<SubObject> {
-        let these = self.calls_of(calls, part);
+        let call_ids = self.calls_of(calls, part);
         let mut elements: Vec<u32> = part.elements.iter().copied().collect();
         elements.sort_unstable();
         let elements = elements.iter().map(|&it| &self.index.elements[it as usize]);
         let elements: Vec<&Value> = elements.collect();
 
-        let of = || these.iter().map(|&call| calls[call as usize]);
-        let classes: Vec<u32> = of().map(|call| call.class).collect();
+        let kept_calls = || call_ids.iter().map(|&call| calls[call as usize]);
+        let classes: Vec<u32> = kept_calls().map(|call| call.class).collect();
         let listed = |class: u32| match &self.index.uses[class as usize] {
             Usage::Listed(listed) => &listed[..],
             _ => &[],
@@ -240,22 +248,22 @@ impl<'a> ElementSearch<'a> {
         let keeps = |class, place| part.elements.contains(&listed(class)[place]);
         let (object, classes) = self.object.steps.project(&classes, &elements, &keeps)?;
 
-        let calls = of().zip(classes);
+        let calls = kept_calls().zip(classes);
         let calls = calls.map(|(call, class)| Call { class, ..call });
         let shown = elements.into_iter().filter(|_| self.index.lists_all);
         Some(SubObject {
             object: Arc::new(object),
             elements: shown.cloned().collect(),
             calls: calls.collect(),
-            call_ids: these,
+            call_ids,
             blame: Vec::new(),
         })
     }
 
-    fn decide(&mut self, judge: &mut KeyChecker) -> SearchStatus {
-        let progress = judge.decide_within(MOVES_EACH, self.budget);
+    fn decide(&mut self, checker: &mut KeyChecker) -> SearchStatus {
+        let progress = checker.decide_within(MOVES_EACH, self.budget);
         if progress == SearchStatus::Paused {
-            self.left = self.left.saturating_sub(CONFIGURATIONS_EACH);
+            self.allowance_left = self.allowance_left.saturating_sub(CHARGE_IF_UNDECIDED);
         }
         progress
     }

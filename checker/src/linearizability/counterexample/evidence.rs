@@ -1,31 +1,36 @@
-//! Finds as few operations as possible that have no order.
+//! Shrinks the calls on a key that is not linearizable to a few that prove it: the *evidence* that
+//! a counterexample shows. An *order* here is a linearization.
 //!
-//! The search for this *evidence* has three steps. Each step keeps every order that the whole
-//! history allows, and may add more. So if the result has no order, the history has none. A call is
-//! *needed* if an order must contain it, and otherwise *optional*.
+//! The shrinking only relaxes the history, so it keeps every order, and may add more. If the result
+//! has no order, the history has none. There are two ways to relax:
 //!
-//! 1. A window. Everything before some moment is forgotten: the object may have any state then, and
-//!    open calls may take effect later or not. The first window tried is the very end of the
-//!    history, and its length doubles until it has no order. Step 2 may then find that the first
-//!    needed call begins later than the window. If so, later windows are tried too. If calls do not
-//!    reveal the state, the window is the whole history. If a window has already refuted the
-//!    history, this step begins with that window.
-//! 2. The fewest operations. One call after another, at first in halves, is allowed not to take
-//!    effect (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002).
-//!    Nothing is ever forbidden again, so one pass at each size is enough. The calls without which
-//!    there is an order are needed.
-//! 3. [`super::certificate`] checks the result independently.
+//! - Cut off the beginning. A *window* is the history from some moment on. The object may have any
+//!   state at that moment, and the calls that are open then may take effect later or not.
+//! - *Drop* a call: make it *optional*, so that it may or may not take effect. The calls that an
+//!   order must contain are *needed*.
+//!
+//! `EvidenceShrinker` applies them in four steps:
+//!
+//! 1. Find a window without an order. Begin with the very end of the history, and double the
+//!    length.
+//! 2. Drop the needed calls in ever smaller chunks, as long as there is still no order (Zeller and
+//!    Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002). Each drop only adds
+//!    orders. So a call that could not be dropped once never can, and one pass for each size is
+//!    enough.
+//! 3. Try windows that begin after the first needed call. If one has no order, repeat step 2 on it.
+//! 4. [`super::certificate`] checks the result independently.
 //!
 //! For example, a long history ends with `write 2`, a failed cas from 5, and `read -> 1` in a row.
 //! These three are a window: they have no order, whatever came before. The cas is not needed.
 //!
-//! For containers, such as queues, [`super::elements`] selects the relevant calls. If the evidence
-//! against a counter or a versioned register is large, two responses are enough
-//! ([`super::counters`]).
+//! Windows work only for objects like registers, whose calls name the states that they depend on.
+//! For other objects, steps 1 and 3 are skipped, and the evidence starts in the initial state. For
+//! containers, such as queues, [`super::elements`] first selects the relevant calls. For a counter
+//! or a versioned register, [`super::counters`] looks for two conflicting responses if the evidence
+//! is large.
 //!
-//! A *moment* is a position in the list of all invocations and completions of the calls. A
-//! *configuration* is a partial order with its state. Each *move* of a search visits one, so both
-//! measure its work.
+//! A *moment* is a position in the list of all invocations and completions of the calls. Work is
+//! measured in *moves*: decisions of a search, such as to put a call next in the order.
 
 use std::sync::Arc;
 
@@ -43,17 +48,18 @@ use crate::linearizability::engines::windows::TimeWindow;
 use crate::linearizability::limiter::Limiter;
 use crate::sort::sort_by_u64;
 
-/// The maximum number of configurations that all searches for one piece of evidence may visit.
-const CONFIGURATIONS_MAX: u64 = 1 << 19;
-/// The maximum number of configurations for one sub-history.
-const CONFIGURATIONS_EACH: u64 = 1 << 14;
-/// The maximum number of configurations without a window, where each is larger and less useful.
-const CONFIGURATIONS_WHOLE: u64 = 1 << 16;
-/// The maximum number of configurations for a model, which is queried several times in each.
-const CONFIGURATIONS_OF_MODEL: u64 = 1 << 13;
+/// The maximum number of moves of all searches for one piece of evidence.
+const MOVES_MAX: u64 = 1 << 19;
+/// The maximum number of moves of a single search.
+const MOVES_EACH: u64 = 1 << 14;
+/// The maximum number of moves without a window, where each is slower and less useful.
+const MOVES_WITHOUT_WINDOW: u64 = 1 << 16;
+/// The maximum number of moves if the user supplied the specification at run time, such as a
+/// program in another language. Each move queries that program several times.
+const MOVES_OF_USER_MODEL: u64 = 1 << 13;
 /// The number of needed calls up to which evidence counts as small enough.
 const SMALL_ENOUGH: usize = 12;
-/// The number of calls that take as long to prepare as one configuration.
+/// The number of calls that take as long to prepare as one move.
 const CALLS_PER_MOVE: u64 = 8;
 
 /// A few calls on one key that have no order.
@@ -92,20 +98,22 @@ impl KeyEvidence {
     }
 }
 
-/// Finds the evidence for calls that have no order. `enough` is a subset of the calls that has no
-/// order by itself, if one is known. `blame` has the calls that caused the refutation, as far as
-/// known.
+/// Finds the evidence for calls that have no order.
+///
+/// `refuted_subset` has the calls on a few elements of a container, if those are known to have no
+/// order by themselves. `blame` has the calls that the checker named when it refuted the history,
+/// such as the read at which it was stuck.
 pub(crate) fn find_evidence(
     object: &Arc<Object>,
     timeline: &Timeline,
-    enough: Option<SubObject>,
+    refuted_subset: Option<SubObject>,
     blame: &[u32],
     budget: &Budget<'_>,
 ) -> KeyEvidence {
     if !budget.may_run() {
         return KeyEvidence::NONE;
     }
-    let Some(subset) = enough else {
+    let Some(subset) = refuted_subset else {
         return evidence_of_all(object, timeline, blame, budget);
     };
 
@@ -121,8 +129,8 @@ pub(crate) fn find_evidence(
     found
 }
 
-/// Finds the evidence for calls that `window` refutes. The calls outside the window play no part in
-/// it.
+/// Finds the evidence if the checker has already refuted the history by a window, which replaces
+/// step 1. Such a window may end before the history does. The calls outside it play no part.
 pub(crate) fn find_evidence_in_window(
     object: &Arc<Object>,
     calls: &[Call],
@@ -146,6 +154,8 @@ pub(crate) fn find_evidence_in_window(
     found
 }
 
+/// Shrinks all calls of the timeline. Falls back to a pair of responses if the result is large, or
+/// could not be checked.
 fn evidence_of_all(
     object: &Arc<Object>,
     timeline: &Timeline,
@@ -157,9 +167,9 @@ fn evidence_of_all(
         return found;
     }
 
-    // A pair of responses may be smaller, or may hold where this evidence could not be checked.
-    // `OutOfBounds` counts as a proof: a returned count is lower or higher than the adds allow,
-    // though not all orders were tried.
+    // `evidence_of_two` finds something only for objects that count, such as counters. Its evidence
+    // may have too many orders to check. `OutOfBounds` then says that arithmetic proves it instead:
+    // a returned count is lower or higher than the adds allow.
     let refutes = |it: &KeyEvidence| matches!(it.rechecked, Recheck::Holds | Recheck::OutOfBounds);
     let is_better = |other: &KeyEvidence| {
         let is_smaller = other.needed.len() < found.needed.len();
@@ -173,10 +183,10 @@ fn evidence_of_all(
 struct EvidenceShrinker<'a> {
     object: &'a Arc<Object>,
     timeline: &'a Timeline,
+    /// Builds a *sub-history* from some needed calls, by adding the optional calls that may matter.
     selector: CallSelector<'a>,
     budget: &'a Budget<'a>,
-    /// The number of configurations that may still be visited.
-    left: u64,
+    moves_left: u64,
     start: StartState,
     /// The moment at which the window begins.
     from: u32,
@@ -192,7 +202,7 @@ impl<'a> EvidenceShrinker<'a> {
             timeline,
             selector: CallSelector::new(object, timeline),
             budget,
-            left: CONFIGURATIONS_MAX,
+            moves_left: MOVES_MAX,
             start: StartState::Initial,
             from: 0,
             needed: Vec::new(),
@@ -207,12 +217,11 @@ impl<'a> EvidenceShrinker<'a> {
         self.needed = needed;
         self.drop_calls(self.needed.clone());
         self.narrow_window(self.timeline.moments.len() as u32);
-        // `true`: the needed calls are known to have no order.
-        self.evidence(true)
+        let has_no_order = true;
+        self.evidence(has_no_order)
     }
 
-    /// Finds the evidence in the whole timeline. `blame` has the calls that caused the refutation,
-    /// as far as known.
+    /// Finds the evidence in the whole timeline.
     fn run(&mut self, blame: &[u32]) -> KeyEvidence {
         if may_start_anywhere(self.object, &self.timeline.calls)
             && let Some((from, until)) = self.find_window()
@@ -220,13 +229,14 @@ impl<'a> EvidenceShrinker<'a> {
             self.start = StartState::Anywhere;
             self.shrink(from);
             self.narrow_window(until);
-            return self.evidence(true);
+            let has_no_order = true;
+            return self.evidence(has_no_order);
         }
 
         // Without a window, the evidence begins in the initial state.
-        self.left = self.left.min(CONFIGURATIONS_WHOLE);
+        self.moves_left = self.moves_left.min(MOVES_WITHOUT_WINDOW);
         if self.object.steps.is_model() {
-            self.left = self.left.min(CONFIGURATIONS_OF_MODEL);
+            self.moves_left = self.moves_left.min(MOVES_OF_USER_MODEL);
         }
         // Start from few calls if possible: the blamed ones, or else the last to complete.
         let few = match self.is_refuted(blame) {
@@ -236,31 +246,32 @@ impl<'a> EvidenceShrinker<'a> {
         self.needed = few.unwrap_or_else(|| self.begun_from(0));
         // The history is known to be refuted, so only an order would contradict that. An undecided
         // search does not, and the evidence is checked independently anyway.
-        let holds = self.is_refuted(&self.needed.clone()) != Some(false);
+        let has_no_order = self.is_refuted(&self.needed.clone()) != Some(false);
 
-        // Drop reads first, because that never adds configurations.
+        // Drop reads first. An optional read is simply left out, but an optional update gives the
+        // later searches one more choice, which makes them slower.
         let (reads, others) = self.needed.iter().partition(|&&call| self.is_read(call));
         self.drop_calls(reads);
         self.drop_calls(others);
-        self.evidence(holds)
+        self.evidence(has_no_order)
     }
 
-    /// Builds the evidence from the needed calls. If they have no order (`holds`), checks that
-    /// independently.
-    fn evidence(&mut self, holds: bool) -> KeyEvidence {
+    /// Builds the evidence from the needed calls. If they are believed to have no order, checks
+    /// that independently.
+    fn evidence(&mut self, has_no_order: bool) -> KeyEvidence {
         // Give up if the budget is spent, and there are too many calls to check or to show.
         if self.needed.len() > CALLS_MAX && !self.budget.may_run() {
             return KeyEvidence::NONE;
         }
 
         let part = self.selector.choose(&self.needed, self.from, self.start);
-        let of = |needed: bool| {
+        let calls_where = |needed: bool| {
             let some = part.calls.iter().filter(|(_, it)| it.needed == needed);
             some.map(|&(call, _)| call).collect()
         };
 
         let claimed: Vec<_> = part.calls.iter().map(|&(_, it)| it).collect();
-        let rechecked = if holds {
+        let rechecked = if has_no_order {
             self.budget.with_limiter(self.object, |limiter| {
                 recheck(self.object, &claimed, &part.starts(self.object), limiter)
             })
@@ -269,28 +280,28 @@ impl<'a> EvidenceShrinker<'a> {
         };
 
         KeyEvidence {
-            needed: of(true),
-            optional: of(false),
+            needed: calls_where(true),
+            optional: calls_where(false),
             elements: Vec::new(),
             start: self.start,
-            smallest: self.is_minimal && holds,
+            smallest: self.is_minimal && has_no_order,
             rechecked,
         }
     }
 
-    /// Searches backwards for a window without an order. Returns its first moment, and the nearest
-    /// later moment whose window was not refuted.
+    /// Step 1: searches backwards for a window without an order. Returns its first moment, and the
+    /// nearest later moment whose window was not refuted.
     fn find_window(&mut self) -> Option<(u32, u32)> {
         let all = self.timeline.moments.len() as u32;
         let mut until = all;
         let mut length = 4;
         loop {
             let from = all.saturating_sub(length);
-            match self.is_window(from) {
+            match self.is_window_refuted(from) {
                 Some(true) => return Some((from, until)),
                 decided => self.is_minimal &= decided.is_some(),
             }
-            if from == 0 || self.left == 0 {
+            if from == 0 || self.moves_left == 0 {
                 return None;
             }
             until = from;
@@ -307,10 +318,10 @@ impl<'a> EvidenceShrinker<'a> {
             (!self.timeline.ends[call as usize].moment).into()
         });
 
-        let given = self.left;
+        let given = self.moves_left;
         let mut count = 1;
         // Keep half of the allowance for the shrinking that follows.
-        while count < calls.len() && count <= CALLS_MAX && self.left > given / 2 {
+        while count < calls.len() && count <= CALLS_MAX && self.moves_left > given / 2 {
             let mut last = calls[..count].to_vec();
             last.sort_unstable();
             if self.is_refuted(&last) == Some(true) {
@@ -321,8 +332,9 @@ impl<'a> EvidenceShrinker<'a> {
         None
     }
 
-    /// Searches for the latest window that begins before `until`. The first test shows whether any
-    /// window begins after the first needed call.
+    /// Step 3: searches for the latest refuted window that begins before `until`. The first test is
+    /// for the window just after the first needed call began. If that has an order, so have all
+    /// later ones.
     fn narrow_window(&mut self, until: u32) {
         let Some(&first) = self.needed.first() else {
             return;
@@ -334,7 +346,7 @@ impl<'a> EvidenceShrinker<'a> {
         let (mut low, mut high) = (first, until);
         let mut middle = first + 1;
         while low + 1 < high {
-            match self.is_window(middle) {
+            match self.is_window_refuted(middle) {
                 Some(true) => low = middle,
                 decided => {
                     self.is_minimal &= decided.is_some();
@@ -347,14 +359,14 @@ impl<'a> EvidenceShrinker<'a> {
         if low > first {
             self.shrink(low);
         } else {
-            // Start at the first needed call. Earlier calls only leave an unknown state.
+            // Start at the first needed call. "Any state" covers whatever earlier calls did.
             self.from = first;
         }
     }
 
     /// Returns whether the calls from the moment `from` on have no order, whatever the state was
     /// then.
-    fn is_window(&mut self, from: u32) -> Option<bool> {
+    fn is_window_refuted(&mut self, from: u32) -> Option<bool> {
         self.check_part(&self.begun_from(from), from, StartState::Anywhere)
     }
 
@@ -375,14 +387,15 @@ impl<'a> EvidenceShrinker<'a> {
         self.drop_calls(self.needed.clone());
     }
 
-    /// Drops as many of these calls as possible, while the remaining calls still have no order.
+    /// Step 2: drops as many of these calls as possible, while the remaining calls still have no
+    /// order.
     fn drop_calls(&mut self, mut calls: Vec<u32>) {
         let mut size = calls.len().div_ceil(2);
         // Only the last pass, which drops single calls, shows that each call is necessary.
-        let mut sure = true;
+        let mut are_all_decided = true;
         // Try to drop chunks of `size` calls, and halve the size after each pass.
         while size > 0 {
-            sure = true;
+            are_all_decided = true;
             let mut at = 0;
             while at < calls.len() {
                 let until = (at + size).min(calls.len());
@@ -396,19 +409,19 @@ impl<'a> EvidenceShrinker<'a> {
                         calls.drain(at..until);
                     }
                     decided => {
-                        sure &= decided.is_some();
+                        are_all_decided &= decided.is_some();
                         at = until;
                     }
                 }
 
-                if self.left == 0 {
+                if self.moves_left == 0 {
                     self.is_minimal = false;
                     return;
                 }
             }
             size = if size == 1 { 0 } else { size.div_ceil(2) };
         }
-        self.is_minimal &= sure;
+        self.is_minimal &= are_all_decided;
     }
 
     fn is_read(&self, call: u32) -> bool {
@@ -426,13 +439,13 @@ impl<'a> EvidenceShrinker<'a> {
 
     fn is_exhausted(&mut self) -> bool {
         if !self.budget.may_run() {
-            self.left = 0;
+            self.moves_left = 0;
         }
-        self.left == 0
+        self.moves_left == 0
     }
 
-    /// Searches one sub-history for an order, and charges the work to `left`. Returns true if there
-    /// is none.
+    /// Searches one sub-history for an order, and charges the work to `moves_left`. Returns true if
+    /// there is none.
     fn check_part(&mut self, needed: &[u32], from: u32, start: StartState) -> Option<bool> {
         if self.is_exhausted() {
             return None;
@@ -441,17 +454,17 @@ impl<'a> EvidenceShrinker<'a> {
         let part = self.selector.choose(needed, from, start);
         // The preparation has a cost, too.
         let prepared = part.calls.len() as u64 / CALLS_PER_MOVE;
-        self.left = self.left.saturating_sub(prepared);
+        self.moves_left = self.moves_left.saturating_sub(prepared);
         if self.is_exhausted() {
             return None;
         }
 
-        let mut left = self.left.min(CONFIGURATIONS_EACH);
-        let given = left;
+        let given = self.moves_left.min(MOVES_EACH);
+        let mut unused = given;
         let object = self.object;
-        let judge = |limiter: &mut Limiter<'_>| part.is_refuted(object, &mut left, limiter);
-        let refuted = self.budget.with_limiter(object, judge);
-        self.left -= given - left;
+        let search = |limiter: &mut Limiter<'_>| part.is_refuted(object, &mut unused, limiter);
+        let refuted = self.budget.with_limiter(object, search);
+        self.moves_left -= given - unused;
         refuted
     }
 }

@@ -1,10 +1,23 @@
-//! Builds the `Witness` of a key that is not linearizable: its first refuted prefix, the longest
-//! partial orders of that prefix, and the few operations that prove the violation.
+//! Builds the counterexample (`Witness`) of each key that the checker has refuted, which means that
+//! its calls have no linearizable *order*. There are four steps:
 //!
-//! A *prefix* is the history up to some event. The few operations are the *evidence*: its *needed*
-//! calls have no order, whichever of its *optional* calls take effect. A *window* is a short span
-//! of the history. If its calls have no order from any state, the whole history has none. Calls
-//! with the same arguments and response form a *class*, and share its number.
+//! 1. `first_refuted` finds the shortest *prefix* of the history that has no order.
+//! 2. `find_furthest` finds the longest partial orders of that prefix.
+//! 3. `find_evidence` finds the few calls that prove the violation. The *needed* calls of this
+//!    *evidence* have no order, whichever of its *optional* calls take effect.
+//! 4. `Refutation::witness` turns all those numbers back into operations and values.
+//!
+//! The checker leaves two hints. It *blames* a call, usually the one at which its search was stuck.
+//! And it may have a *window*: a short span of the history whose calls have no order from any
+//! state. The searches here are limited in *moves*: decisions such as to put a call next.
+//!
+//! An *operation* is numbered within the whole history. A *call* is an operation as the checker
+//! sees it, and is numbered within the prefix of one key. An operation that had no effect and
+//! reveals nothing has no call. Calls with the same arguments and response share another number,
+//! their *class*.
+//!
+//! A *user's model* (`spec.model()`) is a specification that a user supplies at run time, such as a
+//! program in another language.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,12 +57,13 @@ const NEXT_SHOWN: usize = 8;
 const NEEDED_SHOWN: usize = 64;
 const OPTIONAL_SHOWN: usize = 512;
 
+/// The maximum number of keys that get a counterexample.
 const KEYS_SHOWN: usize = 10;
 
-/// The maximum number of keys shown for a model. The evidence for each takes up to a second.
+/// The maximum number of keys shown for a user's model. The evidence for each takes up to a second.
 const MODEL_KEYS_SHOWN: usize = 3;
 
-/// The number of calls of a model among which the smallest evidence is always found.
+/// The number of calls of a user's model among which the smallest evidence is always found.
 const FEW_CALLS: u32 = 16;
 
 /// Builds the counterexamples of the `refuted` keys, or of some of them if there are many. The
@@ -66,16 +80,15 @@ pub(crate) fn witnesses<'a>(
     // Finding a key's first refuted prefix is expensive, so start with the keys whose blamed call
     // completes earliest.
     sort_by_u64(&mut refuted, |job| {
-        // `true`: trust the call that the search blames. Only a search whose order failed its
-        // replay is not trusted.
-        job.key.event_reached(job.blamed_call(), true).into()
+        job.key.completion_of(job.blamed_call()).into()
     });
     let others = refuted.split_off(refuted.len().min(KEYS_SHOWN));
     let prefix = |job: &KeyJob<'a>| (job.key, first_refuted(job.key, job, budget));
     let mut all: Vec<_> = refuted.into_iter().map(prefix).collect();
 
     for job @ KeyJob { key, .. } in others {
-        // A search may blame a late operation although the key is refuted earlier.
+        // A search may blame a late call although the key is refuted earlier. So test whether this
+        // key is refuted within the shortest prefix so far.
         let until = all.iter().map(|(_, first)| first.until).min().unwrap_or(0);
         let moves = moves_for(key.spec, key.operations.len()).to_show;
         if refutes(key, until, moves, budget) == Some(true) {
@@ -91,16 +104,19 @@ pub(crate) fn witnesses<'a>(
     all.into_iter().map(witness).collect()
 }
 
-/// Builds the counterexamples for a model. Nothing is known about the effects of a model's calls,
-/// so a proof must cover every subset of the other calls on its key. That is only possible if they
-/// are few, so short keys come first.
+/// Builds the counterexamples for a user's model.
+///
+/// A built-in specification declares which states each call needs and writes, so the evidence can
+/// leave out unrelated calls. A user's model does not, so a proof must cover every subset of the
+/// other calls on the key. That is only possible if they are few, so keys that fail early come
+/// first.
 fn witnesses_of_model(
     recording: &Prepared<'_>,
     mut refuted: Vec<&KeyJob<'_>>,
     budget: &Budget<'_>,
 ) -> Vec<Witness> {
     refuted.sort_by_cached_key(|job| {
-        let event = job.key.event_reached(job.blamed_call(), true);
+        let event = job.key.completion_of(job.blamed_call());
         // All keys that fail within `FEW_CALLS` are equally easy, so the event decides among them.
         (job.blamed_call().max(Some(FEW_CALLS)), event)
     });
@@ -113,8 +129,9 @@ fn witnesses_of_model(
     refuted.into_iter().map(witness).collect()
 }
 
-/// Builds the counterexample of a key whose order of events was guessed. No prefix of that guess
-/// proves anything, so the counterexample shows only the longest partial orders.
+/// Builds the counterexample of a key in a history with *ties*: events to which a coarse clock gave
+/// the same time. Their order in the history is only a guess. A prefix would depend on that guess,
+/// so the counterexample shows only the longest partial orders.
 pub(crate) fn witness_of_tied(
     recording: &Prepared<'_>,
     key: &KeyHistory,
@@ -148,10 +165,8 @@ pub(crate) fn witness_of_tied(
 }
 
 impl KeyHistory {
-    /// Returns the completion event of `call`, which a search could not explain. Returns the first
-    /// event if there is no call, or the search is not `trusted`.
-    pub(crate) fn event_reached(&self, call: Option<u32>, trusted: bool) -> u32 {
-        let call = call.filter(|_| trusted);
+    /// Returns the position of a call's completion among all events, or 0 if there is no call.
+    pub(crate) fn completion_of(&self, call: Option<u32>) -> u32 {
         let call = call.and_then(|call| self.all_calls().nth(call as usize));
         call.map_or(0, |call| call.completed)
     }
@@ -174,18 +189,20 @@ fn analyze_prefix(
     }
 
     let (object, moves) = (&key.object, moves_for(key.spec, calls.len()));
-    let enough = prefix
-        .enough
-        .and_then(|(mut elements, part)| elements.shrink(calls, part));
+    // For a container, the calls on a few elements may be known to refute the prefix. Remove the
+    // unnecessary elements, and look for the evidence only among the remaining calls.
+    let refuted_subset = prefix
+        .refuting_elements
+        .and_then(|(mut search, elements)| search.shrink(calls, elements));
 
-    // Only a finished search knows which calls to blame.
-    let mut judge = KeyChecker::new(object, calls.to_vec(), None);
-    if judge.decide_within(moves.to_refute, budget) != SearchStatus::Refuted {
-        // Use an empty list of blamed calls instead.
-        judge = KeyChecker::Refuted(Vec::new());
+    // Check the prefix again, for its blamed calls or its window. `None` allows every algorithm.
+    let mut checker = KeyChecker::new(object, calls.to_vec(), None);
+    if checker.decide_within(moves.to_refute, budget) != SearchStatus::Refuted {
+        // An unfinished search does not know which calls to blame, so blame none.
+        checker = KeyChecker::Refuted(Vec::new());
     }
-    let window = judge.window();
-    let blame = judge.into_blame();
+    let window = checker.window();
+    let blame = checker.into_blame();
     if let Some(window) = window {
         return Some(analyze_window(key, calls, window, budget));
     }
@@ -198,7 +215,7 @@ fn analyze_prefix(
 
     let blamed = blame.last().copied().or(last);
     let furthest = find_furthest(object, &timeline, blamed, &moves, budget);
-    let evidence = find_evidence(object, &timeline, enough, &blame, budget);
+    let evidence = find_evidence(object, &timeline, refuted_subset, &blame, budget);
     Some((furthest, evidence))
 }
 
@@ -229,8 +246,9 @@ struct Refutation<'a> {
     /// True if it is certain that no shorter prefix is refuted.
     is_shortest: bool,
     calls: Vec<Call>,
-    /// The operation of each call.
+    /// The operation of each of `calls`.
     op_ids: Vec<u32>,
+    /// The longest partial orders, and the call that none of them explains (`refuted`).
     furthest: FurthestOrders,
     evidence: KeyEvidence,
 }
@@ -270,15 +288,16 @@ impl<'a> Refutation<'a> {
         let first = orders.first();
 
         let refuted = self.refuted_call();
-        let never_put = self.never_put();
-        let never_written = never_put.is_some() || self.never_written();
+        let element_never_added = self.element_never_added();
+        let never_written = element_never_added.is_some() || self.never_written();
         let failed_writer = if never_written {
-            self.failed_writer(never_put.as_ref())
+            self.failed_writer(element_never_added.as_ref())
         } else {
             None
         };
 
         let needed = self.show_evidence(&self.evidence.needed);
+        // The evidence for a container may be restricted to some of its elements.
         let elements = if needed.is_empty() {
             Vec::new()
         } else {
@@ -288,8 +307,9 @@ impl<'a> Refutation<'a> {
 
         let states = self.furthest.states.iter();
         let mut witness = Witness {
+            // Only a user's model has a sentence of its own. For all others, this is empty so far.
             explanation: refuted
-                .and_then(|call| self.own_sentence(call))
+                .and_then(|call| self.sentence_of_model(call))
                 .unwrap_or_default(),
             key: self.key.key.clone(),
             part: self.key.part.clone(),
@@ -313,7 +333,7 @@ impl<'a> Refutation<'a> {
             orders,
         };
 
-        // The default sentence is built from the other fields, so it comes last.
+        // This keeps a model's sentence. Otherwise it builds the default one from the other fields.
         witness.explanation = witness.explanation_with_names(ClientNames::NONE);
         witness
     }
@@ -362,8 +382,9 @@ impl<'a> Refutation<'a> {
     fn open_operations(&self) -> Vec<WitnessOp> {
         let open = self.op_ids.iter().filter(|&&operation| {
             let pair = self.recording.pairs[operation as usize];
-            // A stale read may return any earlier state, so its call is moved back to the key's
-            // first event. It is thus a call of the prefix even if it really began later.
+            // A user's model may allow stale reads. The checker moves their calls back to the key's
+            // first event, so the prefix has such a call even if the read really began later. Test
+            // the real invocation, to leave those out.
             pair.invoked <= self.until && pair.completed.is_none_or(|at| at > self.until)
         });
         open.map(|&operation| self.show_operation(operation))
@@ -378,9 +399,9 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// Returns the object's own explanation of why the longest partial orders cannot continue with
-    /// `call`.
-    fn own_sentence(&self, call: u32) -> Option<String> {
+    /// Returns the explanation that a user's model gives of why the longest partial orders cannot
+    /// continue with `call`.
+    fn sentence_of_model(&self, call: u32) -> Option<String> {
         let mut operations = self.key.operations.iter();
         let refuted = operations.find(|it| it.operation == self.op_ids[call as usize])?;
         let longest = self.furthest.orders.first().into_iter().flatten();
@@ -395,8 +416,8 @@ impl<'a> Refutation<'a> {
         })
     }
 
-    /// Returns the time for which a read was repeated. Returns `None` unless the read only had to
-    /// be correct eventually.
+    /// A user's model may declare that a read only has to be correct eventually. For such a read,
+    /// returns the time since the first read of the same name on the key.
     fn time_waited(&self, read: &KeyOp) -> Option<Duration> {
         // This needs the full events. Other histories may be packed into a compact form without
         // them, but the history of a model never is.
@@ -415,6 +436,7 @@ impl<'a> Refutation<'a> {
         Some(Duration::from_nanos(last.time.saturating_sub(first.time)))
     }
 
+    /// Returns the range of events that the evidence covers.
     fn window(&self) -> Window {
         let invoked = |&call: &u32| self.calls[call as usize].invoked;
         let of_evidence = self.evidence.needed.iter().map(invoked).min();
@@ -572,13 +594,13 @@ impl<'a> Refutation<'a> {
         }
         self.needed_state().is_some_and(|wanted| {
             let mut calls = self.calls.iter();
-            self.object.initial != wanted && !calls.any(|call| self.may_leave(call.class, wanted))
+            self.object.initial != wanted && !calls.any(|call| self.may_write(call.class, wanted))
         })
     }
 
     /// Returns the element in the refuted operation's response, if it was never put into the
     /// container. For a versioned register, the element is the value that was returned.
-    fn never_put(&self) -> Option<Value> {
+    fn element_never_added(&self) -> Option<Value> {
         let refuted = self.op_ids[self.furthest.refuted? as usize];
         let WitnessAnswer(answer) = self.show_operation(refuted).seen?;
         let element = match (self.key.spec, answer) {
@@ -605,21 +627,24 @@ impl<'a> Refutation<'a> {
         }
     }
 
-    /// Finds the failed operation that would have added `never_put`, or written the refuted value.
-    fn failed_writer(&self, never_put: Option<&Value>) -> Option<WitnessOp> {
+    /// Finds the failed operation that would have added `element_never_added`, or written the
+    /// refuted value.
+    fn failed_writer(&self, element_never_added: Option<&Value>) -> Option<WitnessOp> {
         let wanted = self.needed_state();
-        let wrote = |done: &KeyOp| match (never_put, wanted.zip(done.class())) {
+        let wrote = |done: &KeyOp| match (element_never_added, wanted.zip(done.class())) {
             (Some(put), _) => self.may_add(done.operation, put),
-            (None, both) => both.is_some_and(|(wanted, class)| self.may_leave(class, wanted)),
+            (None, state_and_class) => {
+                state_and_class.is_some_and(|(wanted, class)| self.may_write(class, wanted))
+            }
         };
         let has_failed = |done: &&KeyOp| self.recording.kind_at(done.completed) == Kind::Fail;
         let failed = self.completed_ops().filter(has_failed).find(|it| wrote(it));
         failed.map(|done| self.show_operation(done.operation))
     }
 
-    /// Returns whether a call can leave the state `wanted`, as far as that is known without the
+    /// Returns whether a call can write the state `wanted`, as far as that is known without the
     /// state before the call.
-    fn may_leave(&self, class: u32, wanted: StateId) -> bool {
+    fn may_write(&self, class: u32, wanted: StateId) -> bool {
         let effect = self.object.effect(class);
         match effect.leaves() {
             Some(to) => to == wanted,

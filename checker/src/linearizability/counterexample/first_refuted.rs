@@ -1,4 +1,5 @@
-//! Finds the first prefix of a key's history that has no order.
+//! Finds the first prefix of a key's history that has no *order*, that is, no linearization. A
+//! counterexample reports the end of that prefix as the event at which the violation happened.
 //!
 //! Every prefix of a linearizable history is linearizable (calls that complete later are open in
 //! it), so there is a shortest prefix without an order. The search of the whole history shows where
@@ -10,10 +11,15 @@
 //! history explains the read. But the prefix up to the read has one, since the write is still open
 //! there. So the first refuted prefix ends with the failure.
 //!
-//! For containers, a search of each prefix would be expensive. [`super::elements`] finds a few
-//! elements whose calls have no order. The first prefix in which these have none is usually the
-//! shortest. A *window*, a span of time whose calls have no order from any state, is used in the
-//! same way.
+//! To search many prefixes is expensive, so `first_refuted` first tries two shortcuts:
+//!
+//! 1. The checker may have refuted the key by a *window*: a span of time whose calls have no order
+//!    from any state.
+//! 2. For a container, [`super::elements`] finds a few elements whose calls have no order.
+//!
+//! The first prefix that the window or the elements refute is cheap to find, and is usually the
+//! shortest. One search of the prefix before it confirms that. If neither shortcut succeeds,
+//! `shortest_refuted` searches the prefixes themselves.
 //!
 //! A *move* is one decision of a search, such as to put a call next in the order. Moves also
 //! measure its work.
@@ -49,7 +55,8 @@ pub(crate) struct MoveLimits {
 }
 
 /// Returns the maximum effort to explain a refutation of this many calls. For containers, every
-/// move creates a state with all elements. For models, every move is a request to another program.
+/// move creates a state with all elements. For a model that the user supplied, every move is a
+/// request to another program.
 pub(crate) fn moves_for(spec: Spec, calls: usize) -> MoveLimits {
     const MANY: u64 = 1 << 14;
     // The states of a log or a set grow with the calls, and so does the cost of each move.
@@ -73,25 +80,26 @@ pub(crate) struct RefutedPrefix<'a> {
     /// True if every shorter prefix is known to have an order.
     pub(crate) is_shortest: bool,
     /// A few elements that are enough to refute the prefix.
-    pub(crate) enough: Option<(ElementSearch<'a>, ElementSet)>,
+    pub(crate) refuting_elements: Option<(ElementSearch<'a>, ElementSet)>,
     /// A window that is enough to refute the prefix.
     pub(crate) window: Option<TimeWindow>,
 }
 
-/// Finds the first refuted prefix. It cannot end before the furthest completion that `job` reached.
+/// Finds the first refuted prefix. `job` is the check that refuted the key. Its search was stuck at
+/// the call `job.furthest`, so the prefix cannot end before that call's completion. `job.blame` has
+/// the calls that caused the refutation, as far as known, and the last is the *blamed call*.
 pub(crate) fn first_refuted<'a>(
     key: &'a KeyHistory,
     job: &KeyJob<'_>,
     budget: &'a Budget<'a>,
 ) -> RefutedPrefix<'a> {
-    // `true`: the search can be trusted, because no order of it has failed a replay.
-    let from = key.event_reached(job.furthest, true);
-    let mut places = completions_from(key, from);
-    if places.is_empty() {
+    let from = key.completion_of(job.furthest);
+    let mut prefix_ends = completions_from(key, from);
+    if prefix_ends.is_empty() {
         return RefutedPrefix {
             until: from,
             is_shortest: false,
-            enough: None,
+            refuting_elements: None,
             window: None,
         };
     }
@@ -99,19 +107,19 @@ pub(crate) fn first_refuted<'a>(
 
     // If a window refuted the history, it shows where to look, and one search confirms the prefix.
     if let Some(window) = job.window {
-        let first = first_refuted_by(window, key, &places, budget);
+        let first = first_refuted_by(window, key, &prefix_ends, budget);
         moves = CONFIRMING_MOVES_PER_CALL * key.operations.len() as u64 + CONFIRMING_MOVES_EXTRA;
-        let is_earlier_refuted = refutes_last(key, &places[..first], moves, budget);
+        let is_earlier_refuted = refutes_last(key, &prefix_ends[..first], moves, budget);
         if is_earlier_refuted != Some(true) {
             return RefutedPrefix {
-                until: places[first],
+                until: prefix_ends[first],
                 is_shortest: is_earlier_refuted == Some(false),
-                enough: None,
+                refuting_elements: None,
                 window: Some(window),
             };
         }
         // An earlier prefix is refuted for another reason.
-        places.truncate(first);
+        prefix_ends.truncate(first);
     }
 
     // For a container, a few elements show where to look, and one search confirms it.
@@ -120,38 +128,39 @@ pub(crate) fn first_refuted<'a>(
         && let calls = key.all_calls().collect::<Vec<_>>()
         && let Some(part) = elements.find(&calls, &job.blame)
     {
-        let first = elements.bisect(key, &part, &places);
-        let is_earlier_refuted = refutes_last(key, &places[..first], moves, budget);
+        let first = elements.bisect(key, &part, &prefix_ends);
+        let is_earlier_refuted = refutes_last(key, &prefix_ends[..first], moves, budget);
         if is_earlier_refuted != Some(true) {
             return RefutedPrefix {
-                until: places[first],
+                until: prefix_ends[first],
                 is_shortest: is_earlier_refuted == Some(false),
-                enough: element_search.map(|elements| (elements, part)),
+                refuting_elements: element_search.map(|elements| (elements, part)),
                 window: None,
             };
         }
         // Other elements refute an earlier prefix.
-        places.truncate(first);
+        prefix_ends.truncate(first);
     }
 
-    let mut prefix = shortest_refuted(key, job, &places, moves, budget);
-    prefix.enough = element_search.and_then(|mut elements| {
-        let part = refuting_elements(&mut elements, key, prefix.until)?;
+    let mut prefix = shortest_refuted(key, job, &prefix_ends, moves, budget);
+    prefix.refuting_elements = element_search.and_then(|mut elements| {
+        let part = find_refuting_elements(&mut elements, key, prefix.until)?;
         Some((elements, part))
     });
     prefix
 }
 
 /// Returns the index of the first prefix in which `window` has no order. The prefixes end at
-/// `places`, and the last one is known to be refuted.
+/// `prefix_ends`, and the last one is known to be refuted.
 fn first_refuted_by(
     window: TimeWindow,
     key: &KeyHistory,
-    places: &[u32],
+    prefix_ends: &[u32],
     budget: &Budget<'_>,
 ) -> usize {
-    // The window changes between prefixes only until the operations that span its end have
-    // completed.
+    // A call that is open at the end of the window has an unknown outcome in the shortest prefix,
+    // and gets its real outcome in a longer one. No other later event changes the window's calls.
+    // So only the completions of those calls are candidates.
     let begun = key
         .operations
         .iter()
@@ -175,15 +184,23 @@ fn first_refuted_by(
     let until = if is_refuted_at(window.last) {
         window.last
     } else {
-        ends[ends[..ends.len() - 1].partition_point(|&end| !is_refuted_at(end))]
+        // At the last candidate, all outcomes are known, so it needs no test.
+        let untested = &ends[..ends.len() - 1];
+        let first_refuted = untested.partition_point(|&end| !is_refuted_at(end));
+        ends[first_refuted]
     };
-    places.partition_point(|&place| place < until)
+    prefix_ends.partition_point(|&place| place < until)
 }
 
-/// Like [`refutes`], for the prefix that ends at the last of `places`. Returns false if `places` is
-/// empty.
-fn refutes_last(key: &KeyHistory, places: &[u32], moves: u64, budget: &Budget<'_>) -> Option<bool> {
-    match places.last() {
+/// Like [`refutes`], for the prefix that ends at the last of `prefix_ends`. Returns false if
+/// `prefix_ends` is empty.
+fn refutes_last(
+    key: &KeyHistory,
+    prefix_ends: &[u32],
+    moves: u64,
+    budget: &Budget<'_>,
+) -> Option<bool> {
+    match prefix_ends.last() {
         Some(&place) => refutes(key, place, moves, budget),
         None => Some(false),
     }
@@ -193,14 +210,14 @@ fn refutes_last(key: &KeyHistory, places: &[u32], moves: u64, budget: &Budget<'_
 fn completions_from(key: &KeyHistory, from: u32) -> Vec<u32> {
     let completed = key.operations.iter().map(|operation| operation.completed);
     let later = completed.filter(|&place| place != NEVER && place >= from);
-    let mut places: Vec<u32> = later.collect();
-    places.sort_unstable();
-    places
+    let mut prefix_ends: Vec<u32> = later.collect();
+    prefix_ends.sort_unstable();
+    prefix_ends
 }
 
 /// Finds elements that refute the prefix up to the event `until`, starting with those of its last
 /// call.
-fn refuting_elements(
+fn find_refuting_elements(
     elements: &mut ElementSearch<'_>,
     key: &KeyHistory,
     until: u32,
@@ -232,31 +249,31 @@ impl Stride {
     }
 }
 
-/// Finds the first refuted prefix among those that end at `places`. The last one is known to be
-/// refuted.
+/// Finds the first refuted prefix among those that end at `prefix_ends`. The last one is known to
+/// be refuted.
 fn shortest_refuted<'a>(
     key: &KeyHistory,
     job: &KeyJob<'_>,
-    places: &[u32],
+    prefix_ends: &[u32],
     moves: u64,
     budget: &Budget<'_>,
 ) -> RefutedPrefix<'a> {
-    let blamed = key.event_reached(job.blamed_call(), true);
+    let blamed = key.completion_of(job.blamed_call());
     let mut stride = Stride::AtBlamedCall;
     let mut is_shortest = true;
 
     // The prefix at `high` is refuted, and none before `low` is known to be.
-    let (mut low, mut high) = (0, places.len() - 1);
+    let (mut low, mut high) = (0, prefix_ends.len() - 1);
     while low < high {
         let next = match stride {
-            Stride::AtBlamedCall => places.partition_point(|&place| place < blamed),
+            Stride::AtBlamedCall => prefix_ends.partition_point(|&place| place < blamed),
             Stride::Back(step) => high.saturating_sub(step),
             Stride::Forward(step) => low + step - 1,
             Stride::Bisect => low + (high - low) / 2,
         };
         let next = next.clamp(low, high - 1);
 
-        let is_refuted = refutes(key, places[next], moves, budget);
+        let is_refuted = refutes(key, prefix_ends[next], moves, budget);
         if is_refuted == Some(true) {
             high = next;
         } else {
@@ -268,9 +285,9 @@ fn shortest_refuted<'a>(
     }
 
     RefutedPrefix {
-        until: places[high],
+        until: prefix_ends[high],
         is_shortest,
-        enough: None,
+        refuting_elements: None,
         window: None,
     }
 }

@@ -1,6 +1,20 @@
 //! The counterexample that shows that a history is not linearizable, as data and in words.
 //!
-//! A *prefix* here is the history from its start up to some event.
+//! An *order* here is a linearization, and a *prefix* is the history from its start up to some
+//! event. A counterexample has three parts: the shortest prefix without an order, the few
+//! operations that prove it (the *evidence*), and the partial orders that get furthest.
+//!
+//! ```text
+//! write 1     |--|                   before the window
+//! write 2          |--|              needed
+//! cas 3 1          |------------     optional
+//! read -> 1               |--|       needed, and refuted
+//! ```
+//!
+//! The *needed* operations certainly took effect, and have no order, whatever the register held
+//! before them. The cas is *optional*: it may have taken effect, but that would not help. The
+//! *window* is the range of events that the evidence covers. The longest partial order is `write
+//! 1`, `write 2`, and the *refuted* operation is the read, which cannot follow.
 
 use std::fmt;
 
@@ -34,11 +48,12 @@ pub struct Witness {
     pub prefix: Prefix,
     /// The part of the prefix that contains the evidence.
     pub window: Window,
-    /// The operations without which there would be an order, in order of invocation. Empty if these
-    /// or the optional operations are too many, or if a limit was reached.
+    /// The operations that certainly took effect, and without which there would be an order, sorted
+    /// by invocation. Empty if these or the optional operations are too many, or if a limit was
+    /// reached.
     pub needed: Vec<WitnessOp>,
-    /// The operations that may have taken effect. No choice of them gives the needed operations an
-    /// order. All other operations make no difference.
+    /// The operations that may or may not take effect as well. Whichever of them do, the needed
+    /// operations still have no order. All other operations make no difference.
     pub optional: Vec<WitnessOp>,
     /// The elements to which the evidence is restricted; empty if it is not restricted. Other
     /// elements in the results of reads are omitted.
@@ -71,7 +86,8 @@ pub struct Witness {
     pub skipped: usize,
     /// The value of the key before `steps`.
     pub before: Value,
-    /// The end of the longest partial order.
+    /// The last few steps of the longest partial order. This field and the two above are copies
+    /// from the first entry of `orders`.
     pub steps: Vec<Step>,
     /// The longest partial orders, starting with the one in `steps`. Each leaves a different value.
     pub orders: Vec<Order>,
@@ -110,7 +126,7 @@ pub struct Order {
     pub skipped: usize,
     /// The value of the key before `steps`.
     pub before: Value,
-    /// The end of the order.
+    /// The last few steps of the order.
     pub steps: Vec<Step>,
     /// The value of the key at the end.
     pub state: Value,
@@ -204,20 +220,25 @@ impl Witness {
     /// Returns the sentence of [`Witness::explanation`], with client names instead of process
     /// numbers.
     pub fn explanation_with_names(&self, names: ClientNames<'_>) -> String {
-        // The sentence of a model names no client.
+        // A model that the user supplied at run time has written its own sentence, which names no
+        // client.
         if self.spec.model().is_some() && !self.explanation.is_empty() {
             return self.explanation.clone();
         }
         let Some(refuted) = &self.refuted else {
             return format!("no order explains the operations on {}", self.object_name());
         };
-        let (claim, added) = (self.claim(refuted, names), self.spec.is_container());
+        // The claim describes the refuted operation and its response.
+        let claim = self.claim(refuted, names);
+        let is_container = self.spec.is_container();
         match &self.failed_writer {
             Some(WitnessOp { process, f, .. }) => {
                 let writer = names.label(*process);
                 format!("{claim}, but the only {f} of that value, by {writer}, failed")
             }
-            None if self.never_written && added => format!("{claim}, which had not been added"),
+            None if self.never_written && is_container => {
+                format!("{claim}, which had not been added")
+            }
             None if self.never_written => format!("{claim}, which had not been written"),
             None => format!(
                 "no order explains that {claim}{}",
@@ -238,9 +259,10 @@ impl Witness {
             return Ok(());
         }
 
-        // The labels of a model are long, and nearly all other operations on its key are optional.
+        // With a user's model, labels are long, and nearly all other operations on the key are
+        // optional. So allow fewer operations before the optional ones are left out of the drawing.
         let room = self.spec.model().map_or(DRAWN_MAX, |_| DRAWN_MAX / 3);
-        let is_drawn = self.needed.len() + self.optional.len() <= room;
+        let draws_optional = self.needed.len() + self.optional.len() <= room;
 
         match self.needed.len() {
             1 => write!(f, "This operation alone proves it")?,
@@ -256,12 +278,12 @@ impl Witness {
         match self.optional.len() {
             0 if self.window.from_any_state => write!(f, "; no pending operation explains them")?,
             0 => {}
-            others if !is_drawn => write!(f, ", with or without {others} others")?,
+            others if !draws_optional => write!(f, ", with or without {others} others")?,
             _ => write!(f, ", with or without those marked ?")?,
         }
 
         writeln!(f, ":\n")?;
-        f.write_str(&draw_evidence(self, is_drawn, names))?;
+        f.write_str(&draw_evidence(self, draws_optional, names))?;
         writeln!(f)
     }
 
@@ -286,8 +308,8 @@ impl Witness {
                 }
                 (false, None) => write!(f, "No order can explain the events up to {last}"),
             }?;
-            let (object, each) = (self.object_name(), if completed == 1 { "" } else { "s" });
-            let operations = format!("{completed} operation{each} on {object}");
+            let (object, plural) = (self.object_name(), if completed == 1 { "" } else { "s" });
+            let operations = format!("{completed} operation{plural} on {object}");
             writeln!(f, "; {operations} had completed by then.")?;
             self.write_evidence(f, names)?;
             f.write_str(&draw_order(self, names))

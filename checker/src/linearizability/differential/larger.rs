@@ -1,5 +1,6 @@
-//! Compares the engines with each other, on random histories that are too large for brute force.
-//! Each engine has a fixed number of moves, and those that decide must agree.
+//! Compares the *engines*, the different algorithms that decide linearizability, with each other,
+//! on random histories that are too large for brute force. Each engine may make a fixed number of
+//! *moves* (steps of its search), and those that decide within it must agree.
 //!
 //! `right` generates a linearizable history of a register; with 0 as the number of values, it
 //! writes each value only once. `corrupt` gives one read a random response. `spoil` changes a
@@ -25,6 +26,7 @@ fn any_shape(random: &mut Random) -> HistoryShape {
     HistoryShape {
         operations: 10 + random.below(most - 9) as usize,
         processes: 2 + random.below(11),
+        // With 0, no outcome is unknown.
         unknown_one_in: [0, 6, 30][random.below(3) as usize],
     }
 }
@@ -44,14 +46,20 @@ fn judge_register(random: &mut Random) -> Option<bool> {
     let mut calls = right(random, shape, values);
     let is_right = random.one_in(2);
     if !is_right {
+        // A corrupted read returns a number below this. `values` may be 0, which is no usable
+        // range.
+        let wrong_values = values.max(5);
         for _ in 0..1 + random.below(3) {
-            spoil_register(random, &mut calls, values.max(5));
+            spoil_register(random, &mut calls, wrong_values);
         }
     }
-    let said = agreed(&TestRegister { initial: 0 }, &calls, MOVES);
+    let verdict = agreed(&TestRegister { initial: 0 }, &calls, MOVES);
     // An unchanged history came from a real execution, so no engine may refute it.
-    assert!(!is_right || said != Some(false), "it happened: {calls:#?}");
-    said
+    assert!(
+        !is_right || verdict != Some(false),
+        "it happened: {calls:#?}"
+    );
+    verdict
 }
 
 fn judge_growing(random: &mut Random) -> Option<bool> {
@@ -66,9 +74,12 @@ fn judge_growing(random: &mut Random) -> Option<bool> {
             spoil(random, &mut calls, |call| *call == GrowCall::Read);
         }
     }
-    let said = agreed(&GrowingList, &calls, MOVES);
-    assert!(!is_right || said != Some(false), "it happened: {calls:#?}");
-    said
+    let verdict = agreed(&GrowingList, &calls, MOVES);
+    assert!(
+        !is_right || verdict != Some(false),
+        "it happened: {calls:#?}"
+    );
+    verdict
 }
 
 /// Checks `histories` histories of one kind. Most must be decided, or the test proves little.
@@ -105,8 +116,9 @@ mod long_sweeps {
     }
 }
 
-// `f: 1 in n` defines a quick test that calls `f(n)`, and an ignored slow one that calls `f(1)`.
-// With `as sweeps`, the quick test is ignored by default too.
+// `f: 1 in n` defines two tests: a quick one that calls `f(n)`, and an ignored slow one that calls
+// `f(1)`. With `as sweeps`, even `f(n)` is too slow for `cargo test`, so it is ignored too.
+// `.ci/run all` runs the ignored tests.
 swept! {
     the_engines_agree_on_larger_registers: 1 in 20;
     the_engines_agree_on_larger_lists: 1 in 20 as sweeps;

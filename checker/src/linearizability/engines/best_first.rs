@@ -1,10 +1,10 @@
-//! Searches for an order of a model's calls. The moves are those of [`super::search`], but they are
-//! tried in a different order.
+//! Searches for a linearizable order if the specification is a user's *model*: one that is supplied
+//! at run time, such as a program in another language.
 //!
-//! A *model* here is a specification that a user supplies at run time, such as a program in another
-//! language. A *move* is one decision, such as to put a call next in the order. A *configuration*
-//! is the result of a partial order. A *moment* is a position in the list of all invocations and
-//! completions of the calls.
+//! A *move* is one decision, such as to put a call next in the order. The moves are those of
+//! [`super::search`], but they are not tried depth first. Each leads to a *configuration*: the
+//! object's state, the open calls that are already in the order, and the *moment* that the order
+//! has reached. Moments count the invocations and completions in the history.
 //!
 //! A step of a model is slow, and nothing is known about its effect. At every dead end, a
 //! depth-first search would try all sequences of the calls with unknown outcome, with all their
@@ -20,7 +20,7 @@
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
 
-use super::depth_first::DepthFirst;
+use super::depth_first::DepthFirst as ResumableSearch;
 use super::order::OrderTrace;
 use super::search::{Move, OrderSearch, SearchState, SearchStatus};
 use super::slots::SlotSet;
@@ -55,7 +55,8 @@ struct MadeMove {
 
 /// A move that has not been tried, with the configuration that it starts from.
 struct Candidate<B> {
-    /// The priority. The highest is tried first; among equal ones, the last that was listed.
+    /// The priority: the moment of `config` minus the setback for the debt, and then a serial
+    /// number. The highest is tried first, so without debt, the search is depth first.
     rank: (i64, u64),
     config: SearchState<B>,
     path: PathEnd,
@@ -147,10 +148,12 @@ impl<B: SlotSet> BestFirst<B> {
     }
 }
 
-// `DepthFirst` is the interface of every resumable search, whatever order it tries its moves in.
-impl<B: SlotSet> DepthFirst for BestFirst<B> {
-    /// Counts each step of the model as a move. The keys take turns of equally many moves, so a
-    /// turn then takes about the same time for every key.
+impl<B: SlotSet> ResumableSearch for BestFirst<B> {
+    /// Continues the search, and subtracts its work from `moves`.
+    ///
+    /// The scheduler runs the searches of all keys in turns, and gives each the same `moves`. A
+    /// move may call the model many times, so each of those steps counts as a move. A turn then
+    /// takes about the same time for every key.
     fn run(&mut self, moves: &mut u64, limiter: &mut Limiter<'_>) -> SearchStatus {
         while *moves > 0
             && self.search.progress == SearchStatus::Paused
@@ -166,10 +169,10 @@ impl<B: SlotSet> DepthFirst for BestFirst<B> {
 
     fn bytes(&self) -> usize {
         // Each configuration has two bit sets, with one bit for each open call.
-        let beside = 2 * self.search.cursor.open.heap_bytes();
+        let bytes_of_sets = 2 * self.search.cursor.open.heap_bytes();
         self.search.bytes()
             + self.untried.capacity() * size_of::<Candidate<B>>()
-            + self.untried.len() * beside
+            + self.untried.len() * bytes_of_sets
             + heap_size::list(&self.made)
     }
 

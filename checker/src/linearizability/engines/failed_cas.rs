@@ -1,22 +1,41 @@
-//! Inserts *avoiding* calls into an order of all other calls, if every value is written once. An
-//! avoiding call, like a failed cas, is possible in every state except one. An *unseen* write is
-//! one whose value no call reads.
+//! Completes the check of a register in which every value is written once. The module `zones` has
+//! ordered all calls except the *avoiding* ones, and this file inserts those. An avoiding call,
+//! like a failed cas, is possible in every state except one.
 //!
-//! Each call is inserted as early as possible, in the order of invocation, because this leaves more
-//! room for later ones. An earlier call that is in the way may move towards the start: an unseen
-//! write with unknown outcome can be inserted just before the next write, and the call after it.
+//! A *spare* write has an unknown outcome, and no call read its value. It is not in the order, but
+//! can be inserted just before another write, to give the register a harmless value for a while.
 //!
-//! A call is refuted if the value that it avoids was present before it began and is seen after it
-//! ended, because a value that is written once cannot return. Otherwise, a call without room proves
-//! nothing: another order may have room for it.
+//! The avoiding calls are inserted in order of invocation, each as early as possible, because this
+//! leaves more room for later ones. `find_room` tries these steps:
 //!
-//! For example, the failed cas below fits after `write 3`. Without that write, and with a later
-//! read of 1, the register held 1 all the time, and the cas is refuted.
+//! 1. Take the first position that real time allows, and at which the register has another value.
+//! 2. If that is too late, insert a spare write, and put the call after it.
+//! 3. If an earlier avoiding call forces this one to be so late, move that call back, and retry.
+//! 4. If the avoided value was there before the call began, and is seen after it ended, the call is
+//!    refuted, because a value that is written once cannot return. Any other failure proves
+//!    nothing: another order may have room for the call.
 //!
 //! ```text
-//! write 1             |---|
-//! cas 1>2 -> false           |---------|
-//! write 3                       |---|
+//! write 1               |--|
+//! write 7, unknown      |---------------------------
+//! write 2                    |-----------------|
+//! A: cas 1>9 -> false           |---|
+//! B: cas 2>9 -> false                  |---|
+//! read -> 2                                       |--|
+//! ```
+//!
+//! Here A is first inserted after `write 2`. B must follow A, and would then find 2. So step 3
+//! inserts `write 7` before `write 2`, and moves A there. The result is `write 1`, `write 7`, A, B,
+//! `write 2`.
+//!
+//! # Gaps and positions
+//!
+//! The *gap* g lies just before `order[g]`. It may receive one spare write, so it has two
+//! *positions* for avoiding calls: 2g before that write, and 2g + 1 after it.
+//!
+//! ```text
+//! |     gap 0     |          |     gap 1     |          |     gap 2     |
+//!   0  (spare)  1   order[0]   2  (spare)  3   order[1]   4  (spare)  5
 //! ```
 
 use std::cmp::Reverse;
@@ -29,9 +48,24 @@ use crate::linearizability::calls::object::{Call, Object, StateId};
 use crate::linearizability::limiter::Limiter;
 use crate::specification::Effect;
 
-/// The position of an inserted call: twice the number of ordered calls before it, plus one if it
-/// follows an inserted unseen write.
+/// The position of an avoiding call.
 type InsertPos = u32;
+
+fn before_spare(gap: u32) -> InsertPos {
+    2 * gap
+}
+
+fn after_spare(gap: u32) -> InsertPos {
+    2 * gap + 1
+}
+
+fn gap_of(position: InsertPos) -> u32 {
+    position / 2
+}
+
+fn is_after_spare(position: InsertPos) -> bool {
+    position % 2 == 1
+}
 
 /// The size in bytes of an inserted call in all lists.
 const INSERTED_BYTES: usize =
@@ -42,30 +76,31 @@ pub(super) struct CasInserter<'a> {
     object: &'a Object,
     calls: &'a [Call],
     order: Vec<u32>,
-    /// For each position, the earliest completion from there on. It grows with the position.
+    /// For each index into `order`, the earliest completion from there on. The list is sorted.
     completed: Vec<u32>,
-    /// For each position, the latest invocation up to there. It grows with the position.
+    /// For each index into `order`, the latest invocation up to there. The list is sorted.
     invoked: Vec<u32>,
-    /// The value of the register at each position.
+    /// The value of the register in each gap, before any spare write.
     states: Vec<StateId>,
-    /// For each position, the position of the next change of the value.
+    /// For each gap, the next gap with another value.
     changes: Vec<u32>,
-    /// The unseen writes that were not inserted, last invocation first.
+    /// The spare writes that were not inserted, last invocation first.
     spare: Vec<u32>,
-    /// The unseen write that was inserted at each position.
-    inserted: FxHashMap<u32, u32>,
-    placed: Vec<InsertedCall>,
+    /// The spare write that was inserted in each gap.
+    spare_in_gap: FxHashMap<u32, u32>,
+    /// The avoiding calls that have a position so far.
+    inserted_calls: Vec<InsertedCall>,
 }
 
 struct InsertedCall {
     call: u32,
-    place: InsertPos,
-    /// True if the avoided value was present when the call began, so the call waited for the next
-    /// change.
+    position: InsertPos,
+    /// True if the register had the avoided value at the call's earliest position, so that the call
+    /// waited for the next change.
     waited: bool,
 }
 
-/// The inserted calls that constrain the next call. Each is an index into `placed`.
+/// The inserted calls that constrain the next call. Each is an index into `inserted_calls`.
 #[derive(Default)]
 struct Predecessors {
     /// The calls that may still be open, by completion.
@@ -78,20 +113,20 @@ struct Predecessors {
 
 impl Predecessors {
     /// Moves the calls that completed before `invoked` from `open` to `over`.
-    fn advance_to(&mut self, invoked: u32, placed: &[InsertedCall]) {
+    fn advance_to(&mut self, invoked: u32, inserted_calls: &[InsertedCall]) {
         while let Some(&Reverse((completed, index))) = self.open.peek()
             && completed < invoked
         {
             self.open.pop();
             self.over.push(index);
-            self.bound = self.bound.max(placed[index].place);
+            self.bound = self.bound.max(inserted_calls[index].position);
         }
     }
 }
 
 impl<'a> CasInserter<'a> {
-    /// Prepares the insertion. `order` contains all other calls that must have taken effect, and
-    /// `spare` the remaining writes.
+    /// Prepares the insertion. `order` contains all other calls that must have taken effect.
+    /// Returns `None` if the specification does not allow that order.
     pub(super) fn new(
         object: &'a Object,
         calls: &'a [Call],
@@ -108,7 +143,7 @@ impl<'a> CasInserter<'a> {
         }
         let changes = next_changes(&states);
 
-        // A write of an avoided value would only be in the way.
+        // Keep only the spare writes whose value no call avoids.
         let avoided = avoided_states(object, calls);
         spare.retain(|&call| {
             let written = object.effect(calls[call as usize].class).leaves();
@@ -125,8 +160,8 @@ impl<'a> CasInserter<'a> {
             states,
             changes,
             spare,
-            inserted: FxHashMap::default(),
-            placed: Vec::new(),
+            spare_in_gap: FxHashMap::default(),
+            inserted_calls: Vec::new(),
         })
     }
 
@@ -141,17 +176,17 @@ impl<'a> CasInserter<'a> {
             let Effect::Avoid(avoided) = self.object.effect(call.class) else {
                 continue;
             };
-            predecessors.advance_to(call.invoked, &self.placed);
+            predecessors.advance_to(call.invoked, &self.inserted_calls);
             let inserted = self.find_room(number, avoided, &mut predecessors, limiter)?;
             predecessors
                 .open
-                .push(Reverse((call.completed, self.placed.len())));
-            self.placed.push(inserted);
+                .push(Reverse((call.completed, self.inserted_calls.len())));
+            self.inserted_calls.push(inserted);
         }
         Ok(self.into_order())
     }
 
-    /// Finds the first position for a call, and moves predecessors that are in its way.
+    /// Finds the first position for a call, by the steps in the module's description.
     fn find_room(
         &mut self,
         call: u32,
@@ -159,44 +194,51 @@ impl<'a> CasInserter<'a> {
         predecessors: &mut Predecessors,
         limiter: &mut Limiter<'_>,
     ) -> Result<InsertedCall, NoOrder> {
-        // Real time requires between `first` and `last` calls of the order to come before this one.
+        // Real time allows the gaps from `first_gap` to `last_gap`.
         let Call {
             invoked, completed, ..
         } = self.calls[call as usize];
-        let first = self.completed.partition_point(|&other| other < invoked) as u32;
-        let last = self.invoked.partition_point(|&other| other <= completed) as u32;
+        let first_gap = self.completed.partition_point(|&other| other < invoked) as u32;
+        let last_gap = self.invoked.partition_point(|&other| other <= completed) as u32;
 
         loop {
-            if !limiter.allows(|| self.placed.len() * INSERTED_BYTES) {
+            if !limiter.allows(|| self.inserted_calls.len() * INSERTED_BYTES) {
                 return Err(NoOrder::Undecided);
             }
 
-            let from = predecessors.bound.max(2 * first);
-            let place = self.possible_from(from, avoided);
-            let inserted_at = |place| InsertedCall {
+            // Step 1.
+            let earliest = predecessors.bound.max(before_spare(first_gap));
+            let possible = self.possible_from(earliest, avoided);
+            let waited = possible > earliest;
+            let at_position = |position| InsertedCall {
                 call,
-                place,
-                waited: place > from,
+                position,
+                waited,
             };
-            if place / 2 <= last {
-                return Ok(inserted_at(place));
+            if gap_of(possible) <= last_gap {
+                return Ok(at_position(possible));
             }
 
-            // A position after the next change is too late. An unseen write just before that change
-            // may help. `change` is the index in `order` of the call that makes this change.
-            let change = place.div_ceil(2).saturating_sub(1);
-            if place > from && change == last && self.add_write(change, call) {
-                return Ok(inserted_at(2 * change + 1));
+            // Step 2. The position just before `possible` is in the last gap that has the avoided
+            // value, if the call waited.
+            let last_avoided_gap = gap_of(possible.saturating_sub(1));
+            if waited && last_avoided_gap == last_gap && self.add_spare(last_gap, call) {
+                return Ok(at_position(after_spare(last_gap)));
             }
 
-            // With no predecessor in the way, the call is refuted if a later call sees the avoided
-            // value.
-            if predecessors.bound <= 2 * first {
-                if change > last || !self.is_overwritten(change) {
+            let is_held_up_by_predecessor = predecessors.bound > before_spare(first_gap);
+            if !is_held_up_by_predecessor {
+                // Step 4. The call after `last_gap` began after this one ended. If the value
+                // outlasts that call, it is a read of the value. If it is no plain write, it is a
+                // cas that found the value.
+                let is_seen_later = last_avoided_gap > last_gap || !self.is_before_write(last_gap);
+                if is_seen_later {
                     return Err(NoOrder::Refuted(Some(call)));
                 }
                 return Err(NoOrder::Undecided);
             }
+
+            // Step 3.
             self.move_predecessors(predecessors)?;
         }
     }
@@ -204,16 +246,17 @@ impl<'a> CasInserter<'a> {
     /// Moves all predecessors that are at the bound to an earlier position.
     fn move_predecessors(&mut self, predecessors: &mut Predecessors) -> Result<(), NoOrder> {
         for &index in &predecessors.over {
-            if self.placed[index].place == predecessors.bound && !self.move_earlier(index) {
+            let is_at_bound = self.inserted_calls[index].position == predecessors.bound;
+            if is_at_bound && !self.move_earlier(index) {
                 return Err(NoOrder::Undecided);
             }
         }
 
-        let places = predecessors
+        let positions = predecessors
             .over
             .iter()
-            .map(|&index| self.placed[index].place);
-        predecessors.bound = places.max().unwrap_or(0);
+            .map(|&index| self.inserted_calls[index].position);
+        predecessors.bound = positions.max().unwrap_or(0);
         Ok(())
     }
 
@@ -226,80 +269,82 @@ impl<'a> CasInserter<'a> {
     /// Returns the first position from `from` on at which the register does not have the avoided
     /// value.
     fn possible_from(&self, from: InsertPos, avoided: StateId) -> InsertPos {
-        let before = from / 2;
-        // An odd position follows an unseen write, whose value no call avoids.
-        if from % 2 == 1 || self.states[before as usize] != avoided {
+        let gap = gap_of(from);
+        // No call avoids the value of a spare write.
+        if is_after_spare(from) || self.states[gap as usize] != avoided {
             return from;
         }
 
-        // The call waits for the next change, or for an unseen write that was inserted just before
+        // The call waits for the next change, or for a spare write that was inserted just before
         // it.
-        let change = self.changes[before as usize];
-        if self.inserted.contains_key(&(change - 1)) {
-            return 2 * change - 1;
+        let changed_gap = self.changes[gap as usize];
+        if self.spare_in_gap.contains_key(&(changed_gap - 1)) {
+            return after_spare(changed_gap - 1);
         }
-        2 * change
+        before_spare(changed_gap)
     }
 
-    /// Moves a call that waited for a change to just before it, after an unseen write. Returns
+    /// Moves a call that waited for a change into the previous gap, after a spare write. Returns
     /// whether that was possible.
-    fn move_earlier(&mut self, placed: usize) -> bool {
+    fn move_earlier(&mut self, index: usize) -> bool {
         let InsertedCall {
             call,
-            place,
+            position,
             waited,
-        } = self.placed[placed];
-        if !waited || place % 2 == 1 || !self.add_write(place / 2 - 1, call) {
+        } = self.inserted_calls[index];
+        if !waited || is_after_spare(position) || !self.add_spare(gap_of(position) - 1, call) {
             return false;
         }
-        self.placed[placed].place -= 1;
+        self.inserted_calls[index].position -= 1;
         true
     }
 
-    /// Returns whether `call` can come after an unseen write at this position. Inserts such a write
-    /// if necessary and possible.
-    fn add_write(&mut self, before: u32, call: u32) -> bool {
-        if self.inserted.contains_key(&before) {
+    /// Returns whether `call` can come after a spare write in this gap. Inserts such a write if
+    /// necessary and possible.
+    fn add_spare(&mut self, gap: u32, call: u32) -> bool {
+        if self.spare_in_gap.contains_key(&gap) {
             return true;
         }
 
-        // The write may be wherever the call after it may be.
+        // A spare write never completes. So if it began no later than `call`, real time allows it
+        // directly before `call`.
         let invoked = |it: u32| self.calls[it as usize].invoked;
-        let may_stand = |spare: &u32| invoked(*spare) <= invoked(call);
-        if !self.is_overwritten(before) || !self.spare.last().is_some_and(may_stand) {
+        let began_in_time = |spare: &u32| invoked(*spare) <= invoked(call);
+        if !self.is_before_write(gap) || !self.spare.last().is_some_and(began_in_time) {
             return false;
         }
         let spare = self.spare.pop();
-        spare.is_some_and(|spare| self.inserted.insert(before, spare).is_none())
+        spare.is_some_and(|spare| self.spare_in_gap.insert(gap, spare).is_none())
     }
 
-    /// Returns whether any value may be written at this position: the next call is a write, or
-    /// there is none.
-    fn is_overwritten(&self, before: u32) -> bool {
-        self.order.get(before as usize).is_none_or(|&call| {
+    /// Returns whether a plain write, or nothing, follows this gap. Only then may the gap change
+    /// the value, because a read or a cas would need the old one.
+    fn is_before_write(&self, gap: u32) -> bool {
+        self.order.get(gap as usize).is_none_or(|&call| {
             let effect = self.object.effect(self.calls[call as usize].class);
             matches!(effect, Effect::Replace(_))
         })
     }
 
     fn into_order(self) -> Vec<u32> {
-        let mut placed: Vec<(InsertPos, u32)> =
-            self.placed.iter().map(|it| (it.place, it.call)).collect();
-        placed.sort_unstable();
-        let mut placed = placed.into_iter().peekable();
+        let mut avoiding: Vec<(InsertPos, u32)> = self
+            .inserted_calls
+            .iter()
+            .map(|it| (it.position, it.call))
+            .collect();
+        avoiding.sort_unstable();
+        let mut avoiding = avoiding.into_iter().peekable();
 
         let mut whole = Vec::with_capacity(self.calls.len());
-        // Each gap has the calls at its even position, then the unseen write, then the calls at its
-        // odd position.
-        for before in 0..=self.order.len() as u32 {
-            while let Some((_, call)) = placed.next_if(|it| it.0 == 2 * before) {
+        for gap in 0..=self.order.len() as u32 {
+            while let Some((_, call)) = avoiding.next_if(|&(at, _)| at == before_spare(gap)) {
                 whole.push(call);
             }
-            whole.extend(self.inserted.get(&before));
-            while let Some((_, call)) = placed.next_if(|it| it.0 == 2 * before + 1) {
+            whole.extend(self.spare_in_gap.get(&gap));
+            while let Some((_, call)) = avoiding.next_if(|&(at, _)| at == after_spare(gap)) {
                 whole.push(call);
             }
-            whole.extend(self.order.get(before as usize));
+            whole.extend(self.order.get(gap as usize));
         }
         whole
     }
@@ -321,7 +366,7 @@ fn prefix_maxima(mut numbers: Vec<u32>) -> Vec<u32> {
     numbers
 }
 
-/// Returns, for each position, the next position with another state, or the end.
+/// Returns, for each gap, the next gap with another state, or the number of gaps if there is none.
 fn next_changes(states: &[StateId]) -> Vec<u32> {
     let mut changes: Vec<u32> = (1..=states.len() as u32).collect();
     for place in (1..states.len()).rev() {

@@ -1,39 +1,72 @@
-//! Lists and applies the moves of the search for a linearizable order. A *move* is one decision,
-//! such as to put a call next. [`super::search`] contains the rules, and explains why they miss no
-//! order.
+//! Lists and applies the moves of the search for a linearizable order. [`super::search`] does the
+//! backtracking.
 //!
-//! A *configuration* is a point in the history, with the object's state and the open calls that are
-//! already *placed* in the order. Each open call has a *slot*. In this file, a *goal* is a state
-//! that an open call waits for. A call of unknown outcome may be placed at any time after it began,
-//! to reach a goal. Interchangeable calls of that sort form a *kind*.
+//! A cursor walks through the *moments*: the invocations and completions of the calls. `config` has
+//! the object's state, and the open calls that are already *placed* in the order. The cursor stops
+//! at a completion whose call is not placed, and the search makes one of these *moves*:
 //!
-//! An *optional* call may be left out of the order. A call *avoids* a state if it is possible in
-//! all others, like a failed cas.
+//! - place the completing call, or skip it (`list_completing`);
+//! - place another open call first (`list_open`);
+//! - place a call with unknown outcome first (`list_unknown`). Such calls stay open forever.
+//!
+//! A call *sees* a state if it depends on it, as a read or a cas does. Four rules keep the moves
+//! few, and lose no order:
+//!
+//! 1. A read is placed as soon as it is possible, without a move. It changes nothing, so it cannot
+//!    harm any other call.
+//! 2. When a write is placed, every other open write could have taken effect just before it, where
+//!    no call sees it. So those writes become *skippable*: they may be placed later, but need not.
+//! 3. Suppose that a write is placed although it could wait or be skipped. If another write
+//!    followed it directly, the first would be unseen, and rule 2 covers that order already. So
+//!    `config.must_be_seen` forbids writes until some other call is placed.
+//! 4. For the same reason, a write is placed before its completion only if it leads to a *wanted*
+//!    state: one that an open call waits for. The same holds for calls with unknown outcome.
+//!
+//! ```text
+//! write 1    |-----|
+//! write 2      |-------|
+//! read -> 2               |--|
+//! ```
+//!
+//! At the first completion, no open call wants 2, so the only move is to place `write 1`. That
+//! makes `write 2` skippable. At its completion, there are two moves: to place it, which explains
+//! the read, or to skip it. If the read returned 1, no call would see 2, and `write 2` would be
+//! skipped at once.
+//!
+//! The rules rely on the `Effect` that the specification declares for each call:
+//!
+//! | effect | example | possible in |
+//! |---|---|---|
+//! | `Observe(Some(s))` | a read | only `s` |
+//! | `Avoid(s)` | a failed cas | every state except `s` |
+//! | `Replace(to)` | a write | every state |
+//! | `Change { from, to }` | a cas | only `from` |
+//! | `Total` | an append | every state; only running the step shows the result |
+//! | `Observe(None)`, `Other` | any other read or update | states that only running the step shows |
 
 use super::order::OrderTrace;
-use super::search::{GoalStates, Move, OrderSearch, SearchState};
+use super::search::{Move, OrderSearch, SearchState, WantedStates};
 use super::slots::SlotSet;
 use super::timeline::{CallEnd, Moment};
 use crate::linearizability::calls::object::StateId;
 use crate::specification::Effect;
 
-/// The maximum number of goals. With more, every call counts as useful.
-const GOALS_MAX: usize = 64;
+/// The maximum number of wanted states. With more, every state counts as wanted.
+const WANTED_MAX: usize = 64;
 
-impl GoalStates {
+impl WantedStates {
     fn add(&mut self, state: StateId) {
         if !self.states.contains(&state) {
-            self.any |= self.states.len() == GOALS_MAX;
+            self.wants_any |= self.states.len() == WANTED_MAX;
             self.states.push(state);
         }
     }
 
-    /// Returns whether it may be useful to reach `state`. If a call waits for any state except the
-    /// current one, even this state is useful, because another call may lead away from it.
+    /// Returns whether it may be useful to reach `state`.
     fn contains(&self, state: StateId) -> bool {
-        // `any`: an open call may wait for any state. `other`: one waits for any state except the
-        // current one.
-        self.any || self.other || self.states.contains(&state)
+        // A failed cas waits for any state except one, which `wants_change` records. Every state
+        // then counts, even the one to avoid, because a cas may lead on from there.
+        self.wants_any || self.wants_change || self.states.contains(&state)
     }
 }
 
@@ -48,39 +81,40 @@ impl<B: SlotSet> OrderSearch<B> {
         match next {
             Move::Place(call) => self.place(config, call, trace),
             Move::Use(kind) => {
-                // The calls of a kind are interchangeable, so use them in order of invocation.
+                // A *kind* is a group of interchangeable calls with unknown outcome. Use them in
+                // order of invocation.
                 let used = self.used_sets.count(config.used, kind) as usize;
                 let call = self.timeline.unknown.calls[kind as usize][used];
-                // In an unlimited search, a call may be used any number of times, so nothing is
-                // counted.
+                // `unlimited` is a faster variant of the search, which can only refute. It may use
+                // a call any number of times, so it counts nothing.
                 if !self.rules.unlimited {
                     config.used = self.used_sets.add(config.used, kind);
                 }
                 self.replace_state(config, call, trace);
-                // The call is only worth placing if another call sees its state before the next
-                // write.
-                config.unseen = true;
+                // The call need not be placed at all, so rule 3 applies.
+                config.must_be_seen = true;
             }
-            // Skip the optional call that completes here.
+            // Skip the call that completes here.
             Move::Pass => {
                 if let Some((_, CallEnd { slot, .. })) = self.completing() {
-                    config.optional.remove(slot);
+                    config.skippable.remove(slot);
                     self.cursor.forward(&self.timeline);
                 }
             }
             Move::Choose(state) => config.state = state,
         }
 
-        // The possible reads depend on the chosen state, so wait until no choice is open.
-        if self.open_choices(config).is_empty() {
+        // The possible reads depend on the chosen state, so wait until it is chosen.
+        if self.unchosen_results(config).is_empty() {
             self.settle(config, trace);
         }
     }
 
-    /// Returns the possible results of a model's last step, if it has several and none is chosen
-    /// yet.
+    /// Returns the possible results of the last step, if it has several and none is chosen yet.
+    /// Only a *user's model* has such steps. That is a specification that is supplied at run time,
+    /// and it may be nondeterministic.
     #[inline]
-    pub(super) fn open_choices(&self, config: &SearchState<B>) -> Vec<StateId> {
+    pub(super) fn unchosen_results(&self, config: &SearchState<B>) -> Vec<StateId> {
         if !self.is_model {
             return Vec::new();
         }
@@ -95,19 +129,19 @@ impl<B: SlotSet> OrderSearch<B> {
                 Moment::Begin(call) => {
                     self.cursor.forward(&self.timeline);
                     if self.is_optional(call) {
-                        config.optional.insert(self.end(call).slot);
+                        config.skippable.insert(self.end(call).slot);
                     }
                     self.place_if_read(config, call, trace);
                 }
                 Moment::BeginUnknown(_) => self.cursor.forward(&self.timeline),
                 Moment::End(call) => {
-                    if !self.is_accounted_for(config, call) {
+                    if !self.needs_no_decision(config, call) {
                         break;
                     }
-                    // The call is over, so free its slot.
+                    // The call is over, so free its *slot*: its bit in the sets of open calls.
                     let CallEnd { slot, .. } = self.end(call);
                     config.placed.remove(slot);
-                    config.optional.remove(slot);
+                    config.skippable.remove(slot);
                     self.cursor.forward(&self.timeline);
                 }
             }
@@ -115,10 +149,9 @@ impl<B: SlotSet> OrderSearch<B> {
         config.at = self.cursor.at;
     }
 
-    /// Lists the possible decisions, best last. Most of them are never tried, so a model is not
-    /// queried about them yet: see [`OrderSearch::is_worth_trying`].
+    /// Appends the possible moves to `self.moves`, best last.
     pub(super) fn list_moves(&mut self, config: &SearchState<B>) {
-        let choices = self.open_choices(config);
+        let choices = self.unchosen_results(config);
         if !choices.is_empty() {
             self.moves.extend(choices.into_iter().map(Move::Choose));
             return;
@@ -127,13 +160,14 @@ impl<B: SlotSet> OrderSearch<B> {
         let Some((completing, _)) = self.completing() else {
             return;
         };
-        self.find_goals(config);
+        self.find_wanted_states(config);
         self.list_unknown(config);
         self.list_open(config, completing);
         self.list_completing(config, completing);
     }
 
-    /// Returns whether a move that was listed for a model is possible, and can make a difference.
+    /// Performs the tests that `list_moves` has postponed for a user's model. Returns whether the
+    /// move is possible, and can make a difference.
     pub(super) fn is_worth_trying(&self, config: &SearchState<B>, next: Move) -> bool {
         match next {
             Move::Place(call) if self.end(call).moment != config.at => {
@@ -146,9 +180,9 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Returns whether a move with this call is listed without first asking the model for its
-    /// effect.
-    fn is_asked_later(&self, call: u32) -> bool {
+    /// Returns whether a move with this call is listed without a test. The steps of a user's model
+    /// are slow, and most listed moves are never tried. So `is_worth_trying` tests the move later.
+    fn is_tested_lazily(&self, call: u32) -> bool {
         self.is_model && !self.effect(call).is_read_only()
     }
 
@@ -172,6 +206,8 @@ impl<B: SlotSet> OrderSearch<B> {
         self.timeline.ends[call as usize]
     }
 
+    /// Returns whether the caller of the search allows this call to have no effect. That happens in
+    /// checks of a part of the history. Such a call is skippable from its invocation on.
     fn is_optional(&self, call: u32) -> bool {
         self.rules.optional.get(call as usize) == Some(&true)
     }
@@ -183,20 +219,19 @@ impl<B: SlotSet> OrderSearch<B> {
 
     fn place(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         let CallEnd { moment, slot } = self.end(call);
-        // True if the order must contain this call.
-        let owed = !config.optional.contains(slot);
+        let was_skippable = config.skippable.contains(slot);
         config.placed.insert(slot);
-        config.optional.remove(slot);
+        config.skippable.remove(slot);
         self.replace_state(config, call, trace);
 
-        // A write that could have waited or been skipped is only worth placing if a call sees it.
-        let must_be_here = owed && moment == config.at;
-        config.unseen = self.is_write(call) && !must_be_here;
+        // Rule 3: a write that could have waited or been skipped must be seen.
+        let must_be_here = !was_skippable && moment == config.at;
+        config.must_be_seen = self.is_write(call) && !must_be_here;
     }
 
     fn replace_state(&mut self, config: &mut SearchState<B>, call: u32, trace: &mut OrderTrace) {
         if self.is_write(call) {
-            self.make_writes_optional(config, trace);
+            self.make_writes_skippable(config, trace);
         }
         if let Some(state) = self.step(call, config.state) {
             config.state = state;
@@ -204,15 +239,15 @@ impl<B: SlotSet> OrderSearch<B> {
         trace.place(call);
     }
 
-    /// Marks all open writes as optional, because each could have taken effect just before the
-    /// write that is placed now.
-    fn make_writes_optional(&self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
-        let optional = &mut config.optional;
+    /// Rule 2: marks all open writes as skippable, because each could have taken effect just before
+    /// the write that is placed now.
+    fn make_writes_skippable(&self, config: &mut SearchState<B>, trace: &mut OrderTrace) {
+        let skippable = &mut config.skippable;
         self.cursor.open.each_without(&config.placed, |slot| {
             let call = self.cursor.call_in(slot);
-            if self.is_write(call) && !optional.contains(slot) {
-                optional.insert(slot);
-                trace.became_optional(call);
+            if self.is_write(call) && !skippable.contains(slot) {
+                skippable.insert(slot);
+                trace.became_skippable(call);
             }
         });
     }
@@ -228,13 +263,13 @@ impl<B: SlotSet> OrderSearch<B> {
         let CallEnd { slot, .. } = self.end(call);
         if self.effect(call).is_read_only() && self.step(call, config.state).is_some() {
             config.placed.insert(slot);
-            config.unseen = false;
+            config.must_be_seen = false;
             trace.place(call);
         }
     }
 
     /// Returns whether the completion of `call`, which is at the cursor, needs no decision.
-    fn is_accounted_for(&self, config: &SearchState<B>, call: u32) -> bool {
+    fn needs_no_decision(&self, config: &SearchState<B>, call: u32) -> bool {
         let CallEnd { moment, slot } = self.end(call);
         if config.placed.contains(slot) {
             return true;
@@ -242,43 +277,52 @@ impl<B: SlotSet> OrderSearch<B> {
         let Effect::Replace(to) = self.effect(call) else {
             return false;
         };
-        if !config.optional.contains(slot) {
+        if !config.skippable.contains(slot) {
             return false;
         }
 
-        // An optional write is skipped without a decision if it does not matter. It matters if a
-        // later call sees its value, or if it replaces an avoided value. A write that matters is
-        // skipped too if it makes no difference now, and no open call waits that could see an
-        // earlier value before it.
-        let of_use_now = !config.unseen && self.makes_a_difference(config, to);
-        let matters =
+        // The call is a skippable write. Skip it at once if placing it can help no call: no later
+        // call sees its value, and none needs it to replace an avoided state.
+        let may_help_later =
             self.timeline.may_be_seen(to, moment) || self.is_avoided_later(config, moment);
-        !matters || !of_use_now && !self.has_waiting_call(config)
+        if !may_help_later {
+            return true;
+        }
+
+        // Otherwise the search must decide, if it has a way to place the write. It may place the
+        // write now. Or it may first place another open call, such as a cas, which changes the
+        // state and satisfies `must_be_seen`.
+        let may_come_now = !config.must_be_seen && self.makes_a_difference(config, to);
+        let has_choice = may_come_now || self.has_waiting_call(config);
+        !has_choice
     }
 
-    /// Returns whether a write of `to` changes the state, or hides another write that still needs a
-    /// position.
+    /// Returns whether it achieves anything to place a write of `to` now. Even if the state is `to`
+    /// already, the write may be useful: by rule 2, it makes the other open writes skippable.
     fn makes_a_difference(&self, config: &SearchState<B>, to: StateId) -> bool {
-        let mut owed = false;
+        let mut has_unskippable_write = false;
         self.cursor.open.each_without(&config.placed, |slot| {
             let is_write = self.is_write(self.cursor.call_in(slot));
-            owed |= is_write && !config.optional.contains(slot);
+            has_unskippable_write |= is_write && !config.skippable.contains(slot);
         });
-        owed || to != config.state
+        has_unskippable_write || to != config.state
     }
 
-    /// Returns whether a call after `moment` avoids the current state, or a state that an open call
-    /// needs or leaves.
+    /// Returns whether a call after `moment` avoids a state that the object may be in at `moment`.
+    /// That is the current state, or one that an unplaced open call needs or produces.
+    ///
+    /// A write is then useful even if no call sees its value. For example, `write 2` can replace
+    /// the 1 that a later failed cas must not find.
     fn is_avoided_later(&self, config: &SearchState<B>, moment: u32) -> bool {
         let is_avoided = |state: StateId| self.timeline.avoided_until(state) > moment;
-        let mut leads_there = is_avoided(config.state);
+        let mut may_be_in_avoided_state = is_avoided(config.state);
         let each = |slot| {
             let effect = self.effect(self.cursor.call_in(slot));
-            let about = [effect.needs(), effect.leaves()];
-            leads_there |= about.into_iter().flatten().any(is_avoided);
+            let states_of_call = [effect.needs(), effect.leaves()];
+            may_be_in_avoided_state |= states_of_call.into_iter().flatten().any(is_avoided);
         };
         self.cursor.open.each_without(&config.placed, each);
-        leads_there
+        may_be_in_avoided_state
     }
 
     /// Returns whether some open call that is not a write is still unplaced.
@@ -291,43 +335,46 @@ impl<B: SlotSet> OrderSearch<B> {
     }
 
     /// Collects the states that the open calls wait for.
-    fn find_goals(&mut self, config: &SearchState<B>) {
-        let mut goals = std::mem::take(&mut self.goals);
-        goals.states.clear();
-        goals.other = false;
-        goals.any = false;
+    fn find_wanted_states(&mut self, config: &SearchState<B>) {
+        let mut wanted = std::mem::take(&mut self.wanted);
+        wanted.states.clear();
+        wanted.wants_change = false;
+        wanted.wants_any = false;
 
         self.cursor.open.each_without(&config.placed, |slot| {
             match self.effect(self.cursor.call_in(slot)) {
                 Effect::Observe(Some(from)) | Effect::Change { from, .. } => {
-                    goals.add(from);
+                    wanted.add(from);
                 }
-                Effect::Avoid(_) => goals.other = true,
-                // The hints of these calls name no state: `Total` is possible in every state, and
-                // `Other` may do anything.
-                Effect::Observe(None) | Effect::Total | Effect::Other => goals.any = true,
+                Effect::Avoid(_) => wanted.wants_change = true,
+                // These effects name no state, so any state may suit the call better.
+                Effect::Observe(None) | Effect::Total | Effect::Other => wanted.wants_any = true,
                 Effect::Replace(_) => {}
             }
         });
 
-        // A call with an unknown effect may lead from any state to a goal.
-        let others = &self.timeline.unknown.others;
-        goals.any |= others.iter().any(|&kind| self.is_unused(config, kind));
-        self.find_goals_through_unknown(config, &mut goals);
-        self.goals = goals;
+        // Some calls with unknown outcome have an effect that names no result. Such a call may lead
+        // from any state to a wanted one.
+        let opaque_kinds = &self.timeline.unknown.others;
+        wanted.wants_any |= opaque_kinds
+            .iter()
+            .any(|&kind| self.is_unused(config, kind));
+        self.add_states_that_lead_to_wanted(config, &mut wanted);
+        self.wanted = wanted;
     }
 
-    /// Adds each state from which unused calls of unknown outcome lead to a goal.
-    fn find_goals_through_unknown(&self, config: &SearchState<B>, goals: &mut GoalStates) {
+    /// Adds each state from which unused calls of unknown outcome lead to a wanted state. If a read
+    /// wants 2, and `cas 1 2` has timed out, then 1 is wanted too.
+    fn add_states_that_lead_to_wanted(&self, config: &SearchState<B>, wanted: &mut WantedStates) {
         let unknown = &self.timeline.unknown;
         let mut place = 0;
-        // The list of goals grows while it is scanned, so chains of calls are found too.
-        while let Some(&goal) = goals.states.get(place).filter(|_| !goals.any) {
-            for &kind in unknown.writers_of(goal) {
+        // The list grows while it is scanned, so chains of calls are found too.
+        while let Some(&target) = wanted.states.get(place).filter(|_| !wanted.wants_any) {
+            for &kind in unknown.writers_of(target) {
                 if let Effect::Change { from, .. } = unknown.effect(kind)
                     && self.is_unused(config, kind)
                 {
-                    goals.add(from);
+                    wanted.add(from);
                 }
             }
             place += 1;
@@ -340,45 +387,48 @@ impl<B: SlotSet> OrderSearch<B> {
         begun > 0 && begun > self.used_sets.count(config.used, kind)
     }
 
-    /// Lists the calls with unknown outcome that may lead to a goal.
+    /// Lists the calls with unknown outcome that may lead to a wanted state.
     fn list_unknown(&mut self, config: &SearchState<B>) {
         let mut moves = std::mem::take(&mut self.moves);
         let unknown = &self.timeline.unknown;
-        let is_left = |kind: u32| self.is_unused(config, kind);
+        let has_unused = |kind: u32| self.is_unused(config, kind);
         let mut consider = |kind: u32| {
             let call = unknown.calls[kind as usize][0];
-            if (self.is_asked_later(call) || self.is_useful(config, call)) && is_left(kind) {
+            if (self.is_tested_lazily(call) || self.is_useful(config, call)) && has_unused(kind) {
                 moves.push(Move::Use(kind));
             }
         };
 
-        // Consider only the kinds that can help: all of them, those that lead away from the current
-        // state, or those that write a goal. `leaving` has the last sort: they leave a goal behind
-        // as the state.
-        if self.goals.any {
+        if self.wanted.wants_any {
+            // Every kind may help.
             (0..unknown.calls.len() as u32).for_each(&mut consider);
-        } else if self.goals.other {
+        } else if self.wanted.wants_change {
+            // Consider the kinds that can replace the current state.
             let state = config.state;
-            let kinds = unknown.away_from(state, self.cursor.at, &self.timeline, is_left);
+            let kinds = unknown.away_from(state, self.cursor.at, &self.timeline, has_unused);
             kinds.for_each(&mut consider);
         } else {
-            let goals = self.goals.states.iter();
-            let leaving = goals.flat_map(|&goal| unknown.writers_of(goal));
-            let kinds = leaving.chain(&unknown.others);
+            // Consider the kinds that produce a wanted state, and those whose result is not known.
+            let targets = self.wanted.states.iter();
+            let producing = targets.flat_map(|&target| unknown.writers_of(target));
+            let kinds = producing.chain(&unknown.others);
             kinds.copied().for_each(&mut consider);
         }
         self.moves = moves;
     }
 
-    /// Returns whether a later call could see the effect of this optional call.
+    /// Returns whether it may help to place a call now, although it could wait or be left out. This
+    /// applies rules 3 and 4. A read never needs a move.
     fn is_useful(&self, config: &SearchState<B>, call: u32) -> bool {
         let state = config.state;
         match self.effect(call) {
             Effect::Observe(_) | Effect::Avoid(_) => false,
             Effect::Replace(to) => {
-                !config.unseen && self.goals.contains(to) && self.makes_a_difference(config, to)
+                !config.must_be_seen
+                    && self.wanted.contains(to)
+                    && self.makes_a_difference(config, to)
             }
-            Effect::Change { from, to } => from == state && to != from && self.goals.contains(to),
+            Effect::Change { from, to } => from == state && to != from && self.wanted.contains(to),
             Effect::Total | Effect::Other => {
                 let next = self.step(call, state);
                 next.is_some_and(|next| !self.is_alike(state, next, config.at))
@@ -386,15 +436,14 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Returns whether no call from the moment `at` on can distinguish two states or their
-    /// successors.
+    /// Returns whether two states are the same for all calls from the moment `at` on.
     fn is_alike(&self, one: StateId, other: StateId, at: u32) -> bool {
-        // If no call sees either state or its successors, none can tell them apart.
-        one == other || !self.is_seen(one, at) && !self.is_seen(other, at)
+        let is_unseen = |state| !self.is_seen_from(state, at);
+        one == other || (is_unseen(one) && is_unseen(other))
     }
 
-    /// Returns whether a call from the moment `at` on can see a state or its successors.
-    pub(super) fn is_seen(&self, state: StateId, at: u32) -> bool {
+    /// Returns whether a call from the moment `at` on can see a state, directly or after appends.
+    pub(super) fn is_seen_from(&self, state: StateId, at: u32) -> bool {
         self.timeline.seen_until(state) >= at
     }
 
@@ -404,7 +453,7 @@ impl<B: SlotSet> OrderSearch<B> {
         candidates.clear();
         self.cursor.open.each_without(&config.placed, |slot| {
             let call = self.cursor.call_in(slot);
-            let possible = self.is_asked_later(call) || self.may_come_early(config, call);
+            let possible = self.is_tested_lazily(call) || self.may_come_early(config, call);
             if possible && call != completing && !self.is_equal(call, completing) {
                 self.keep_first_to_complete(&mut candidates, call);
             }
@@ -420,11 +469,13 @@ impl<B: SlotSet> OrderSearch<B> {
             Effect::Observe(_) | Effect::Avoid(_) => false,
             Effect::Replace(_) => self.is_useful(config, call),
             _ if self.is_optional(call) => self.is_useful(config, call),
+            // A call such as a cas must be placed, and may be possible only in this state.
             _ => self.step(call, config.state).is_some(),
         }
     }
 
-    /// Adds `call` to the candidates. Of interchangeable calls, keeps only the first to complete.
+    /// Adds `call` to the candidates. Of interchangeable calls, keeps only the first to complete,
+    /// because the others can wait longer.
     fn keep_first_to_complete(&self, candidates: &mut Vec<u32>, call: u32) {
         let moment = |call: u32| self.end(call).moment;
         match candidates.iter_mut().find(|it| self.is_equal(**it, call)) {
@@ -434,7 +485,8 @@ impl<B: SlotSet> OrderSearch<B> {
         }
     }
 
-    /// Returns whether two calls that complete are interchangeable.
+    /// Returns whether two calls that complete are interchangeable. Calls have the same *class* if
+    /// they have the same arguments and response.
     fn is_equal(&self, one: u32, other: u32) -> bool {
         self.timeline.class(one) == self.timeline.class(other)
             && self.is_optional(one) == self.is_optional(other)
@@ -443,27 +495,29 @@ impl<B: SlotSet> OrderSearch<B> {
     /// Lists the moves for the call that completes at the cursor: to place it, or to skip it.
     fn list_completing(&mut self, config: &SearchState<B>, call: u32) {
         let CallEnd { slot, .. } = self.end(call);
-        let optional = config.optional.contains(slot);
+        let skippable = config.skippable.contains(slot);
+        // A call that can be skipped is only placed if that makes a difference.
         let possible = match self.effect(call) {
+            // By rule 1, a read that is possible here would be placed already.
             Effect::Observe(_) | Effect::Avoid(_) => false,
             Effect::Replace(to) => {
-                !config.unseen && (!optional || self.makes_a_difference(config, to))
+                !config.must_be_seen && (!skippable || self.makes_a_difference(config, to))
             }
             Effect::Change { .. } | Effect::Total | Effect::Other => {
                 let next = self.step(call, config.state);
                 let is_alike = |next| self.is_alike(config.state, next, config.at);
-                next.is_some_and(|next| !optional || !is_alike(next))
+                next.is_some_and(|next| !skippable || !is_alike(next))
             }
         };
 
         // The last move is tried first. Make that the skip, unless the next call needs this write.
-        if optional {
+        if skippable {
             self.moves.push(Move::Pass);
         }
         if possible {
             self.moves.push(Move::Place(call));
         }
-        if possible && optional && !self.is_wanted_next(config, call) {
+        if possible && skippable && !self.is_wanted_next(config, call) {
             let last = self.moves.len() - 1;
             self.moves.swap(last - 1, last);
         }

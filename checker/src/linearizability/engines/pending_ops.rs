@@ -1,13 +1,14 @@
-//! The calls with unknown outcome in one object's history.
+//! An index of the calls with unknown outcome in one object's history, for the search for a
+//! linearization.
 //!
-//! They stay open forever, so a search may use each of them at any later moment. To keep that
-//! cheap, they are grouped into kinds, and indexed by the states that they leave and change. For
-//! example, `write 1`, `write 1`, `write 2` and `write 3` are two kinds if calls only ever see the
-//! value 1.
+//! Such calls stay open forever, so the search may use each of them at any later *moment*, that is,
+//! at any later invocation or completion. To keep that cheap, interchangeable calls are grouped
+//! into *kinds*, and the kinds are indexed by the states that they produce and replace.
 //!
-//! A *class* has the calls with the same arguments and response. A *kind* has one class, or several
-//! whose values no call sees. A *moment* is a position in the list of all invocations and
-//! completions of the calls.
+//! Calls with the same name and arguments have the same *class*, and so the same kind. Also, all
+//! writes of values that no call ever sees form one kind. A call *sees* a value if it depends on
+//! it: a read returns it, or a cas expects it. For example, `write 1`, `write 1`, `write 2` and
+//! `write 3` are two kinds if calls only ever see the value 1.
 
 use super::timeline::{Moment, Timeline};
 use crate::linearizability::calls::object::{Object, StateId};
@@ -23,13 +24,12 @@ const BLOCK_BITS: u32 = 10;
 /// goes into `long_visible`.
 const BLOCKS_MAX: u32 = 64;
 
-/// The calls of unknown outcome, grouped into *kinds* of interchangeable calls: equal calls, and
-/// all writes of indistinguishable values.
+/// The calls of unknown outcome, grouped into kinds.
 #[derive(Debug, Default)]
 pub(crate) struct PendingOps {
     /// The calls of each kind, in order of invocation.
     pub(crate) calls: Vec<Vec<u32>>,
-    /// The kinds whose effects are unknown.
+    /// The kinds whose resulting state is not known in advance, such as appends.
     pub(crate) others: Vec<u32>,
     /// The effect of each kind.
     effects: Vec<Effect<StateId>>,
@@ -37,10 +37,10 @@ pub(crate) struct PendingOps {
     kinds: Vec<u32>,
     /// For each state, the kinds that can result in it.
     writers: Vec<Vec<u32>>,
-    /// For each state, the kinds that change it to another one.
+    /// For each state, the kinds of cas that expect it.
     changing: Vec<Vec<u32>>,
-    /// The kind of all writes of indistinguishable values.
-    unseen: Option<u32>,
+    /// The kind of all writes of values that no call ever sees.
+    never_seen: Option<u32>,
     /// The other kinds of writes, in order of invocation.
     writes: Vec<u32>,
     /// For each block of moments, the writes of values that calls can see in it.
@@ -82,17 +82,17 @@ impl PendingOps {
         // All writes of values that no call sees share one kind. `seen_until` returns the last
         // moment at which a call sees the state, or 0 if none does.
         let effect = object.effect(class as u32);
-        let is_unseen = matches!(effect, Effect::Replace(to) if timeline.seen_until(to) == 0);
+        let is_never_seen = matches!(effect, Effect::Replace(to) if timeline.seen_until(to) == 0);
         if self.kinds[class] == NONE {
-            self.kinds[class] = match self.unseen.filter(|_| is_unseen) {
-                Some(unseen) => unseen,
+            self.kinds[class] = match self.never_seen.filter(|_| is_never_seen) {
+                Some(kind) => kind,
                 None => self.add_kind(effect, timeline, at),
             };
         }
 
         let kind = self.kinds[class];
-        if is_unseen {
-            self.unseen = Some(kind);
+        if is_never_seen {
+            self.never_seen = Some(kind);
         }
         self.calls[kind as usize].push(call);
     }
@@ -102,6 +102,7 @@ impl PendingOps {
         self.effects.push(effect);
         self.calls.push(Vec::new());
 
+        // `leaves` is the state after the call.
         match effect.leaves() {
             Some(to) => add_to(&mut self.writers, to, kind),
             None => self.others.push(kind),
@@ -137,33 +138,42 @@ impl PendingOps {
         list_at(&self.writers, state)
     }
 
-    /// Returns the kinds that can lead away from `state` and are useful at the moment `at`. Writes
-    /// of values that no call can distinguish any more are interchangeable, so at most one of them
-    /// is returned.
+    /// Returns the kinds that can replace `state` at the moment `at`. The search needs them if a
+    /// failed cas must not find `state`. They are:
     ///
-    /// `is_left` says whether a kind still has a call that has begun and is unused.
+    /// - one write whose value no call sees from `at` on, because all such writes are equally good;
+    /// - the writes whose values a call can still see;
+    /// - the kinds of cas that expect `state`.
+    ///
+    /// `has_unused` says whether a kind still has a call that has begun and is unused.
     pub(crate) fn away_from(
         &self,
         state: StateId,
         at: u32,
         timeline: &Timeline,
-        is_left: impl Fn(u32) -> bool,
+        has_unused: impl Fn(u32) -> bool,
     ) -> impl Iterator<Item = u32> {
-        let is_seen = move |kind: &u32| match self.effect(*kind) {
+        let is_still_seen = move |kind: &u32| match self.effect(*kind) {
             Effect::Replace(to) => timeline.seen_until(to) >= at,
             _ => true,
         };
-        let unseen = self.unseen.filter(|&kind| is_left(kind)).or_else(|| {
-            let writes = self.writes.iter().copied();
-            writes
-                .filter(|kind| !is_seen(kind))
-                .find(|&kind| is_left(kind))
-        });
+        let invisible = self
+            .never_seen
+            .filter(|&kind| has_unused(kind))
+            .or_else(|| {
+                let writes = self.writes.iter().copied();
+                writes
+                    .filter(|kind| !is_still_seen(kind))
+                    .find(|&kind| has_unused(kind))
+            });
 
         let visible = list_at(&self.visible, at >> BLOCK_BITS).iter();
-        let visible = visible.chain(&self.long_visible).copied().filter(is_seen);
+        let visible = visible
+            .chain(&self.long_visible)
+            .copied()
+            .filter(is_still_seen);
         let changing = list_at(&self.changing, state).iter().copied();
-        unseen.into_iter().chain(visible).chain(changing)
+        invisible.into_iter().chain(visible).chain(changing)
     }
 }
 

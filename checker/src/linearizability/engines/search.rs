@@ -1,39 +1,31 @@
-//! Searches for an order of one object's calls: depth first, and each call as late as possible.
+//! The general search for a linearizable order of one object's calls: depth first, and each call as
+//! late as possible. This file has the backtracking. The module `moves` adds the methods that list
+//! and apply the decisions, and explains each of the rules below.
 //!
-//! A *configuration* is the result of a partial order. Its size depends on the number of concurrent
-//! calls, not on the length of the history:
+//! The search walks through the *moments*, the invocations and completions of the calls. It stops
+//! only at a completion whose call is not yet *placed* in the order. There it makes a *move*, such
+//! as to place that call, or another one first. It then *settles*: it advances as far as it can
+//! without another decision. The result is a *configuration* (`SearchState`). Its size depends on
+//! the number of concurrent calls, not on the length of the history.
 //!
-//! | part | meaning |
-//! |---|---|
-//! | `at` | the next completion that the order does not explain yet |
-//! | `placed` | the open calls that are in the order |
-//! | `optional` | the open calls that need no place of their own (any more) |
-//! | `used` | the number of calls in the order, for each kind with unknown outcome |
-//! | `state` | the state of the object |
-//! | `unseen` | a call must see the state before it is replaced |
-//!
-//! No decision is made before a completion needs it, and of the orders that look the same to all
-//! clients, only one is tried:
+//! A call *sees* a state if it depends on it, as a read or a cas does. Of the orders that look the
+//! same to all clients, only one is tried:
 //!
 //! - A read that is possible now is placed now. Later, it could only be in the way.
-//! - When a write replaces the state, every other open write could have taken effect just before
-//!   it, unseen. These become optional: they may still be used until they complete.
-//! - So an optional write is placed only if the next call sees its value (`unseen`). While it is
-//!   open, it waits for an open call that needs this value. At its completion, it is used or
-//!   skipped. A call that avoids a state, like a failed cas, accepts any other value. A write can
-//!   be useful even before such a call begins: if that call avoids the current state, or a state
-//!   that an open call needs or produces. For example, `write 2` can replace the 1 that a later
-//!   failed cas must not find.
-//! - Calls with unknown outcome are optional from the start, and stay open forever. Equal ones are
+//! - When a write is placed, every other open write could have taken effect just before it, unseen.
+//!   These writes become *skippable*: they may still be placed until they complete, but need not.
+//! - A write is placed early, or although it is skippable, only if the next call sees its value.
+//! - Calls with unknown outcome stay open forever, and need never be placed. Equal ones are
 //!   interchangeable, so they are only counted.
-//! - Among equal calls, the one that completes first is taken.
-//! - All states that no later call can see, directly or by their successors, are equivalent.
+//! - Among equal calls, the one that completes first is placed first.
+//! - All states that no later call can see, directly or after appends, are equivalent.
 //!
 //! For example, `write 1` and `write 2` overlap and complete in this order, and a later read
-//! returns 1. At the first completion, `write 1` is placed, and `write 2` becomes optional. It is
+//! returns 1. At the first completion, `write 1` is placed, and `write 2` becomes skippable. It is
 //! skipped when it completes, and the read is possible. The order is `write 2`, `write 1`, `read`.
 //!
-//! If a step has several possible results, as that of a model can, the next move chooses one.
+//! A *user's model* is a specification that is supplied at run time. One of its steps may have
+//! several possible results, and the next move then chooses one.
 //!
 //! This is the search of Wing and Gong with Lowe's set of visited configurations and just-in-time
 //! rule. The set contains no fingerprints, because a collision could refute a correct history.
@@ -73,31 +65,33 @@ impl SearchStatus {
     }
 }
 
-/// A resumable search for an order of one object's calls. `B` is the type of its sets of open
-/// calls.
+/// A resumable search for an order of one object's calls. `B` is the type of its bit sets of open
+/// calls. Each open call has one bit, its *slot*.
 pub(crate) struct OrderSearch<B> {
     pub(super) object: Arc<Object>,
     pub(super) timeline: Arc<Timeline>,
     pub(super) cursor: TimeCursor<B>,
+    /// The table that gives meaning to `SearchState::used`.
     pub(super) used_sets: UsedSets,
     /// The visited configurations. Their successors have been tried, or will be.
-    seen: FxHashSet<SearchState<B>>,
+    visited: FxHashSet<SearchState<B>>,
     /// The configurations with untried moves.
     frames: Vec<SearchFrame<B>>,
     /// The moves to the current configuration.
     pub(super) path: Vec<Move>,
     /// The untried moves. Those of each frame begin at its `moves_from`.
     pub(super) moves: Vec<Move>,
-    pub(super) goals: GoalStates,
-    /// A reusable buffer for listing moves.
+    /// Two reusable buffers for listing moves.
+    pub(super) wanted: WantedStates,
     pub(super) candidates: Vec<u32>,
     pub(super) progress: SearchStatus,
     /// The variant of the search: its start states, and the calls that it may skip or repeat.
     pub(super) rules: SearchRules,
-    /// True if the steps come from a model. Such steps are slow, and can have several results.
+    /// True if the steps come from a user's model. Such steps are slow, and can have several
+    /// results.
     pub(super) is_model: bool,
-    /// The first completion whose call needs a state that no earlier call leaves. No order can get
-    /// past it.
+    /// The first completion whose call needs a state that no earlier call produces. No order can
+    /// get past it.
     dead_end: Option<u32>,
     /// The completion whose furthest orders are kept for a counterexample. Keeping them at every
     /// completion would take quadratic time.
@@ -105,15 +99,22 @@ pub(crate) struct OrderSearch<B> {
     pub(super) furthest: DeepestPoint,
 }
 
-/// A configuration. The table at the beginning of the file explains the fields.
+/// A configuration: everything about the order so far that matters for the rest of the search.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct SearchState<B> {
+    /// The open calls that are in the order.
     pub(super) placed: B,
-    pub(super) optional: B,
+    /// The open calls that may complete without being placed.
+    pub(super) skippable: B,
+    /// The moment of the next completion that the order does not explain yet.
     pub(super) at: u32,
+    /// The number of placed calls with unknown outcome, for each *kind* of interchangeable calls.
     pub(super) used: UsedSet,
+    /// The state of the object.
     pub(super) state: StateId,
-    pub(super) unseen: bool,
+    /// True if the last call was placed only so that another can see its state. No write may follow
+    /// until one has.
+    pub(super) must_be_seen: bool,
 }
 
 /// A configuration on the backtracking stack, with the lengths that `path` and `moves` had when it
@@ -131,7 +132,7 @@ pub(crate) enum Move {
     Place(u32),
     /// Place a call of this kind with unknown outcome next.
     Use(u32),
-    /// Skip the optional write that completes here.
+    /// Skip the skippable call that completes here.
     Pass,
     /// Continue with this result, one of several that the last step has.
     Choose(StateId),
@@ -153,14 +154,15 @@ const CACHE_EVERY: u32 = 4;
 /// The number of states that are kept to explain a refutation.
 const STATES_SHOWN: usize = 8;
 
-/// The states that open calls wait for, which make a write useful.
+/// The states that unplaced open calls wait for. A write is placed early only if it leads to one.
 #[derive(Default)]
-pub(super) struct GoalStates {
+pub(super) struct WantedStates {
+    /// The states that reads and cas need.
     pub(super) states: Vec<StateId>,
-    /// True if an open call waits for any state except the current one.
-    pub(super) other: bool,
-    /// True if an open call may wait for any state.
-    pub(super) any: bool,
+    /// True if a call waits for any state except the current one, as a failed cas does.
+    pub(super) wants_change: bool,
+    /// True if any state may help, because it is not known which states some call needs.
+    pub(super) wants_any: bool,
 }
 
 impl<B: SlotSet> OrderSearch<B> {
@@ -174,11 +176,11 @@ impl<B: SlotSet> OrderSearch<B> {
         OrderSearch {
             cursor: TimeCursor::new(&timeline),
             used_sets: UsedSets::new(timeline.unknown.calls.len()),
-            seen: FxHashSet::default(),
+            visited: FxHashSet::default(),
             frames: Vec::new(),
             path: Vec::new(),
             moves: Vec::new(),
-            goals: GoalStates::default(),
+            wanted: WantedStates::default(),
             candidates: Vec::new(),
             progress: SearchStatus::Paused,
             dead_end: timeline.find_dead_end(&object, &rules),
@@ -228,13 +230,12 @@ impl<B: SlotSet> OrderSearch<B> {
 
     fn start(&self, state: StateId) -> SearchState<B> {
         SearchState {
-            // Each open call has one bit, its slot, in these sets.
             placed: B::empty(self.timeline.slots),
-            optional: B::empty(self.timeline.slots),
+            skippable: B::empty(self.timeline.slots),
             at: 0,
             used: UsedSet::NONE,
             state,
-            unseen: false,
+            must_be_seen: false,
         }
     }
 
@@ -268,7 +269,7 @@ impl<B: SlotSet> OrderSearch<B> {
 
     /// Returns true if `config` has not been visited. The cursor must be at `config`.
     pub(super) fn is_new(&self, config: &SearchState<B>) -> bool {
-        self.is_at_end() || !self.seen.contains(&self.normalize(config))
+        self.is_at_end() || !self.visited.contains(&self.normalize(config))
     }
 
     /// Returns whether [`OrderSearch::visit`] would keep the path to this configuration.
@@ -291,13 +292,14 @@ impl<B: SlotSet> OrderSearch<B> {
 
     /// Records a new configuration, and lists its moves unless it ends the search.
     pub(super) fn visit(&mut self, config: &SearchState<B>) {
-        if self.open_choices(config).is_empty() {
+        // A state that stands for several results of a step cannot be shown in a counterexample.
+        if self.unchosen_results(config).is_empty() {
             self.update_furthest(config);
         }
         if self.is_at_end() {
             self.progress = SearchStatus::Explained;
             // Free the visited set, because the search is over.
-            self.seen = FxHashSet::default();
+            self.visited = FxHashSet::default();
             return;
         }
         if Some(config.at) == self.dead_end {
@@ -307,23 +309,24 @@ impl<B: SlotSet> OrderSearch<B> {
 
         let moves_from = self.moves.len();
         self.list_moves(config);
-        let choices = self.moves.len() - moves_from;
-        // Most configurations without a choice need not be remembered, because a remembered one
-        // follows soon. An unlimited search may use calls of unknown outcome repeatedly, so its
-        // moves can go in a circle. It must remember every configuration.
-        if choices > 1 || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
-            self.seen.insert(self.normalize(config));
+        let has_choice = self.moves.len() - moves_from > 1;
+        // To save memory, most configurations without a choice are not remembered. A second visit
+        // then repeats only a few forced moves, before it meets a configuration that was. With
+        // `unlimited`, the search may use a call of unknown outcome repeatedly, so its moves can go
+        // in a circle. It must then remember every configuration.
+        if has_choice || self.rules.unlimited || config.at.is_multiple_of(CACHE_EVERY) {
+            self.visited.insert(self.normalize(config));
         }
     }
 
-    /// Replaces a state that no later call can see with `UNNAMED`, so that such configurations
-    /// compare equal.
+    /// Replaces a state that no later call can see with the placeholder `UNNAMED`, so that such
+    /// configurations compare equal.
     fn normalize(&self, config: &SearchState<B>) -> SearchState<B> {
-        let mut seen = config.clone();
-        if !self.is_seen(seen.state, seen.at) {
-            seen.state = UNNAMED;
+        let mut normal = config.clone();
+        if !self.is_seen_from(normal.state, normal.at) {
+            normal.state = UNNAMED;
         }
-        seen
+        normal
     }
 
     /// Records a configuration if it gets at least as far as all earlier ones.
@@ -347,10 +350,11 @@ impl<B: SlotSet> OrderSearch<B> {
         // search quadratic.
         let place = known.unwrap_or(states.len() - 1);
         if Some(at) == self.watch
-            && states[place].0 == state
-            && self.path.len() > states[place].1.len()
+            && let (kept_state, kept_path) = &mut states[place]
+            && *kept_state == state
+            && self.path.len() > kept_path.len()
         {
-            states[place].1.clone_from(&self.path);
+            kept_path.clone_from(&self.path);
         }
     }
 }
@@ -358,9 +362,9 @@ impl<B: SlotSet> OrderSearch<B> {
 impl<B: SlotSet> DepthFirst for OrderSearch<B> {
     fn bytes(&self) -> usize {
         // Each configuration has two sets of slots.
-        let beside = 2 * self.cursor.open.heap_bytes();
-        heap_size::table::<SearchState<B>>(self.seen.capacity(), self.seen.len())
-            + (self.seen.len() + self.frames.len()) * beside
+        let bytes_of_sets = 2 * self.cursor.open.heap_bytes();
+        heap_size::table::<SearchState<B>>(self.visited.capacity(), self.visited.len())
+            + (self.visited.len() + self.frames.len()) * bytes_of_sets
             + heap_size::list(&self.frames)
             + heap_size::list(&self.path)
             + heap_size::list(&self.moves)

@@ -1,28 +1,41 @@
-//! Searches for an order of calls in which each also follows its predecessor in its session.
+//! Searches for a linearization of a history whose clock is so coarse that many events share a
+//! time.
 //!
-//! With a coarse clock, the times do not show that one call of a session came before the next. Such
-//! pairs make the order of the calls a general partial order, while the other engines need an order
-//! of intervals. This file adapts the search of Wing and Gong. A call is *ready* if its
-//! predecessor, and all calls that ended before it began, are *placed* in the order. So each
-//! session has at most one ready call, however many share a tick of the clock.
+//! A *session* is the calls of one process. If two of them fall into the same tick of the clock,
+//! the times no longer show which came first. The other engines go only by times, so they cannot
+//! keep such calls in order. This file adapts the search of Wing and Gong to do so.
 //!
-//! - A read that is possible now is placed now.
-//! - A register does not leave a state that a call still needs, unless another call can bring it back in
-//!   time.
-//! - If no remaining call needs the values of some writes, those writes and their reads are a
-//!   finished *block*. No other call depends on the values that the block writes or replaces. So
-//!   any order of the remaining calls stays valid if the block moves to its front, and the block's
-//!   alternatives are never tried.
+//! The search *places* one call after another in its order. A call is *ready* if its predecessor in
+//! its session, and all calls that ended before it began, are placed. So each session has at most
+//! one ready call. A *move* places one call that changes the state. The placed calls and the
+//! resulting state are a *configuration*. Three rules avoid most backtracking:
+//!
+//! 1. A read that is possible now is placed now.
+//! 2. No move may *strand* a call: overwrite a value that the call needs, if nothing can write that
+//!    value again before the call ends.
+//! 3. A state is *spent* if no unplaced call needs it. Suppose that some moves began in a spent
+//!    state, and all states since then are spent by now. These calls are a finished *block*: no
+//!    other call depends on what they wrote or overwrote. So if any order exists, it stays valid
+//!    when the block moves to its front, and the block's alternatives are never tried.
+//!
+//! ```text
+//! session A: write 1, read -> 2     all in one tick
+//! session B: write 2, read -> 2
+//! ```
+//!
+//! If the search begins with `write 2`, it places B's read at once. Rule 2 then forbids `write 1`,
+//! which would strand A's read. So it goes back, and begins with `write 1`. No call needs nil or 1,
+//! so that write is a block. The other three calls follow.
 //!
 //! If every value is written once, these rules leave nothing to guess: a write whose reads must
 //! wait for another write is abandoned at once, and every other write makes a block. If values
 //! repeat, a tick has many orders, and a bad start can take very long to fail. So a search that
-//! makes no progress starts a new *try*: it goes back a little, and tries the calls in another
-//! sequence (Gomes, Selman and Kautz, "Boosting Combinatorial Search Through Randomization", 1998).
-//! The search remembers the failed configurations, and waits longer each time, so it misses no
-//! order.
+//! makes no progress *restarts*: it goes back a little, and shuffles the ready calls (Gomes, Selman
+//! and Kautz, "Boosting Combinatorial Search Through Randomization", 1998). The search remembers
+//! the failed configurations, and waits longer before each restart, so it misses no order.
 //!
-//! The calls may be on several keys, which the sessions tie together; `joint` has the rules for that.
+//! The calls may be on several keys, which the sessions tie together; `joint` has the rules for
+//! that.
 
 mod demand;
 mod joint;
@@ -43,12 +56,15 @@ use crate::specification::Effect;
 /// The marker for the absence of a call.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// The number of moves without progress before the first new try. Each further try gets this many
-/// more.
-const MOVES_OF_TRY: u64 = 64;
+/// The index of the first key, which is the only one unless this is a joint search.
+const FIRST_KEY: usize = 0;
 
-/// The numbers of calls by which successive tries go back, in rotation.
-const STEPS_BACK: [usize; 4] = [16, 32, 64, 256];
+/// The number of moves without progress before the first restart. Each further restart waits for
+/// this many more.
+const MOVES_UNTIL_RESTART: u64 = 64;
+
+/// The numbers of calls by which successive restarts go back, in rotation.
+const CALLS_BACK: [usize; 4] = [16, 32, 64, 256];
 
 /// The calls in order of invocation, each with its predecessor in its session.
 pub(crate) struct SessionCalls {
@@ -59,6 +75,7 @@ pub(crate) struct SessionCalls {
 /// A resumable search for an order that respects both real time and the sessions.
 pub(crate) struct SessionSearch {
     keys: Vec<Key>,
+    /// The memory of all `Key::demand`.
     demand_bytes: usize,
     all: Arc<SessionCalls>,
     /// The key of each call, and its *guide*: an order that was already found for that key by
@@ -80,47 +97,49 @@ pub(crate) struct SessionSearch {
     /// The ready calls, sorted by rank. Calls of unknown outcome are not listed.
     ready: Vec<u32>,
     /// The order so far.
-    steps: Vec<Step>,
+    placements: Vec<Placement>,
     /// A hash of the states of all keys. It is exact for one key. For several, a collision of its
     /// 64 bits would make the search skip a configuration that it has not tried.
     fingerprint: u64,
-    choices: Vec<Choice>,
+    /// The backtracking stack.
+    frames: Vec<Frame>,
 
-    /// The configurations that lead to no order. The ready calls say which are placed.
+    /// The configurations that lead to no order.
     failed: FxHashSet<Configuration>,
     failed_bytes: usize,
-    /// Numbers the sequences of placed calls with unknown outcome, so that a configuration needs
-    /// only one number for them. Maps the number of a sequence and one more call to the number of
-    /// the longer sequence.
+    /// Numbers the lists of placed calls with unknown outcome, so that a configuration needs only
+    /// one number for them. Maps the number of a list and one more call to the number of the longer
+    /// list.
     used_ids: FxHashMap<(UsedId, u32), UsedId>,
     pub(crate) deepest: DeadEnd,
-    /// The number of tries since the order last grew beyond `deepest`.
-    tries: u32,
-    /// The number of moves in the current try.
-    moves_of_try: u64,
-    /// The number of times that the sequence in which calls are tried has changed.
-    sequence: u32,
+    /// The number of restarts since the order last grew well beyond `deepest`.
+    restarts: u32,
+    moves_since_restart: u64,
+    /// Identifies the current shuffle of the ready calls. It grows with each new one.
+    shuffle: u32,
     status: SearchStatus,
-    /// True if a step had several results, which this search cannot follow.
+    /// True if a call had several possible results, as it may if a user supplied a nondeterministic
+    /// specification. This search cannot branch on those, so it stops.
     pub(crate) is_given_up: bool,
 }
 
 type UsedId = u32;
 
-/// The ready calls, the fingerprint of the states, and the placed calls with unknown outcome.
+/// The ready calls, the fingerprint of the states, and the placed calls with unknown outcome. The
+/// ready calls determine which completed calls are placed.
 type Configuration = (Box<[u32]>, u64, UsedId);
 
 struct Key {
     object: Arc<Object>,
     state: StateId,
-    /// The remaining calls that need or supply each state; `None` unless every call behaves like
-    /// that of a register.
+    /// An index of the unplaced calls that need or write each state, for rules 2 and 3. `None`
+    /// unless every call behaves like that of a register.
     demand: Option<Demand>,
 }
 
 /// A placed call, with the position and the state of its key before it.
 #[derive(Clone, Copy)]
-struct Step {
+struct Placement {
     call: u32,
     before: Position,
     state: StateId,
@@ -133,21 +152,21 @@ struct Position {
     begun: u32,
     /// The number of leading calls of `by_completion` that are placed.
     ended: u32,
+    /// The placed calls with unknown outcome.
     used: UsedId,
 }
 
 /// A configuration whose moves are being tried.
-struct Choice {
+struct Frame {
+    /// The number of placed calls.
     depth: u32,
-    /// The number of candidates tried. The count runs through the ready calls, then through them
-    /// again for the [early](SessionSearch::is_early) ones, and then through the calls of unknown
-    /// outcome.
+    /// The number of candidates that `next_move` has gone through.
     tried: u32,
-    /// The value of the search's `sequence` for which `tried` is valid.
-    sequence: u32,
+    /// The shuffle for which `tried` is valid.
+    shuffle: u32,
     /// True if at least one move from here was possible.
     has_moved: bool,
-    /// True if no remaining call needs this configuration's state.
+    /// True if this configuration's state was spent when it was reached, so a block may begin here.
     is_state_spent: bool,
 }
 
@@ -202,8 +221,9 @@ impl SessionSearch {
                     *next = number;
                 }
             } else if !objects[key].effect(call.class).is_read_only() {
-                let twin = last_of_class.insert((key, call.class), number);
-                unknown.push((number, twin.unwrap_or(NONE)));
+                // Calls have the same class if they have the same arguments and response.
+                let previous_equal = last_of_class.insert((key, call.class), number);
+                unknown.push((number, previous_equal.unwrap_or(NONE)));
             }
         }
         sort_by_u64(&mut by_completion, |&call| {
@@ -233,16 +253,16 @@ impl SessionSearch {
             },
             is_placed: vec![false; calls.len()],
             ready: Vec::new(),
-            steps: Vec::new(),
+            placements: Vec::new(),
             fingerprint: 0,
-            choices: Vec::new(),
+            frames: Vec::new(),
             failed: FxHashSet::default(),
             failed_bytes: 0,
             used_ids: FxHashMap::default(),
             deepest: DeadEnd::default(),
-            tries: 0,
-            moves_of_try: 0,
-            sequence: 0,
+            restarts: 0,
+            moves_since_restart: 0,
+            shuffle: 0,
             status: SearchStatus::Paused,
             is_given_up: false,
         };
@@ -264,7 +284,7 @@ impl SessionSearch {
     }
 
     pub(crate) fn order(&self) -> Vec<u32> {
-        self.steps.iter().map(|step| step.call).collect()
+        self.placements.iter().map(|it| it.call).collect()
     }
 
     /// Returns whether the search knows which states later calls need.
@@ -273,8 +293,8 @@ impl SessionSearch {
     }
 
     /// Returns the length of the longest order so far.
-    pub(crate) fn reach(&self) -> usize {
-        self.steps.len().max(self.deepest.order.len())
+    pub(crate) fn longest_order_len(&self) -> usize {
+        self.placements.len().max(self.deepest.order.len())
     }
 
     /// Returns the size in bytes, without the calls.
@@ -283,87 +303,89 @@ impl SessionSearch {
         let numbers = 3 * self.next.len() + self.deepest.order.capacity();
         numbers * size_of::<u32>()
             + self.joint.bytes()
-            + self.steps.capacity() * size_of::<Step>()
-            + self.choices.capacity() * size_of::<Choice>()
+            + self.placements.capacity() * size_of::<Placement>()
+            + self.frames.capacity() * size_of::<Frame>()
             + self.demand_bytes
             + self.failed.capacity() * size_of::<Configuration>()
             + self.failed_bytes
             + self.used_ids.capacity() * size_of::<((UsedId, u32), UsedId)>()
     }
 
-    /// Starts a new try if the current one has used up its moves. Returns to the original sequence
-    /// once the order is well past the dead end.
-    fn pace_tries(&mut self) {
+    /// Counts a move, and restarts if too many have brought no progress. Stops shuffling once the
+    /// order is well past the dead end.
+    fn restart_if_stuck(&mut self) {
         let reached = self.deepest.order.len();
-        self.moves_of_try += 1;
-        if self.steps.len() > reached {
-            self.moves_of_try = 0;
+        self.moves_since_restart += 1;
+        if self.placements.len() > reached {
+            self.moves_since_restart = 0;
             // The shuffle has got past the dead end. From here on, the caller's ranks are the best
             // guess again.
-            if self.tries > 0 && self.steps.len() > reached + STEPS_BACK[0] {
-                self.change_sequence(0);
+            if self.restarts > 0 && self.placements.len() > reached + CALLS_BACK[0] {
+                self.reshuffle(0);
             }
-        } else if self.moves_of_try > MOVES_OF_TRY * u64::from(self.tries + 1) {
-            // Drop the choices within `back` calls of the dead end, but always keep the first.
-            let back = STEPS_BACK[self.tries as usize % STEPS_BACK.len()];
-            let earlier = |it: &Choice| it.depth as usize + back <= reached;
-            let kept = self.choices.partition_point(earlier);
-            self.choices.truncate(kept.max(1));
-            self.change_sequence(self.tries + 1);
+        } else if self.moves_since_restart > MOVES_UNTIL_RESTART * u64::from(self.restarts + 1) {
+            // Drop the frames within `back` calls of the dead end, but always keep the first.
+            let back = CALLS_BACK[self.restarts as usize % CALLS_BACK.len()];
+            let earlier = |it: &Frame| it.depth as usize + back <= reached;
+            let kept = self.frames.partition_point(earlier);
+            self.frames.truncate(kept.max(1));
+            self.reshuffle(self.restarts + 1);
         }
     }
 
-    /// Starts the try numbered `tries`, and sorts the ready calls by their new ranks.
-    fn change_sequence(&mut self, tries: u32) {
-        (self.tries, self.moves_of_try) = (tries, 0);
-        self.sequence += 1;
+    /// Sets the number of restarts, and sorts the ready calls by their new ranks. With 0, these are
+    /// the caller's ranks.
+    fn reshuffle(&mut self, restarts: u32) {
+        (self.restarts, self.moves_since_restart) = (restarts, 0);
+        self.shuffle += 1;
         for call in std::mem::take(&mut self.ready) {
             self.add_ready(call);
         }
     }
 
-    /// Returns the sort key of a call. After the first try, noise of up to the call's duration
+    /// Returns the sort key of a call. After a restart, noise of up to the call's duration
     /// shuffles the ranks.
     fn rank(&self, call: u32) -> (u64, u32) {
         let Call {
             invoked, completed, ..
         } = self.call(call);
         let mut rank = u64::from(self.ranks[call as usize]);
-        if self.tries > 0 {
-            let noise = FxBuildHasher.hash_one((self.sequence, call));
+        if self.restarts > 0 {
+            let noise = FxBuildHasher.hash_one((self.shuffle, call));
             rank += noise % u64::from(completed - invoked + 1);
         }
         (rank, call)
     }
 
     fn try_next(&mut self) {
-        self.pace_tries();
-        let Some(choice) = self.choices.last_mut() else {
+        self.restart_if_stuck();
+        let Some(frame) = self.frames.last_mut() else {
             self.status = SearchStatus::Refuted;
             return;
         };
-        // The sequence has changed since this choice was counted, so count from the start.
-        if choice.sequence != self.sequence {
-            (choice.sequence, choice.tried) = (self.sequence, 0);
+        // The candidates were shuffled since this frame counted them, so count from the start.
+        if frame.shuffle != self.shuffle {
+            (frame.shuffle, frame.tried) = (self.shuffle, 0);
         }
 
-        let depth = choice.depth;
-        while self.steps.len() > depth as usize {
+        let depth = frame.depth;
+        while self.placements.len() > depth as usize {
             self.undo();
         }
 
         let Some((call, state)) = self.next_move() else {
-            return self.give_up_choice();
+            return self.abandon_frame();
         };
         self.is_given_up |= !self.key(call).object.steps.choices(state).is_empty();
         self.place(call, state);
-        // With several keys, abandon a move that deadlocks. The next call of `try_next` undoes it.
+        // With several keys, the calls that need the new value may wait, through other keys, for a
+        // call that overwrites it. Such a move gets no frame, so the next `try_next` undoes it.
         if self.keys.len() == 1 || !self.is_deadlocked_after(call) {
             self.enter();
         }
     }
 
-    /// Places all possible reads, and records the resulting configuration as a new choice.
+    /// Places all possible reads, and records the resulting configuration in a new frame.
     fn enter(&mut self) {
         while let Some(read) = self.find_possible_read() {
             self.place(read, self.key(read).state);
@@ -374,19 +396,20 @@ impl SessionSearch {
         }
 
         // Blocks are only used for a single key, because the blocks of several keys overlap.
-        let is_state_spent = self.keys.len() == 1 && self.is_spent(0, self.keys[0].state);
+        let is_state_spent =
+            self.keys.len() == 1 && self.is_spent(FIRST_KEY, self.keys[FIRST_KEY].state);
         if is_state_spent {
             self.drop_alternatives_of_block();
         }
         // An order longer than every dead end cannot have failed before, so skip the look-up.
-        let is_new_ground = self.steps.len() > self.deepest.order.len();
+        let is_new_ground = self.placements.len() > self.deepest.order.len();
         if !is_new_ground && self.failed.contains(&self.configuration()) {
             return;
         }
-        self.choices.push(Choice {
-            depth: self.steps.len() as u32,
+        self.frames.push(Frame {
+            depth: self.placements.len() as u32,
             tried: 0,
-            sequence: self.sequence,
+            shuffle: self.shuffle,
             has_moved: false,
             is_state_spent,
         });
@@ -399,66 +422,71 @@ impl SessionSearch {
             .find(|&call| self.effect(call).is_read_only() && self.step(call).is_some())
     }
 
-    /// Drops the choices since the last spent state, if the calls since then are a finished block.
-    /// No order needs to begin differently.
+    /// Rule 3: drops the frames since the last spent state, if the calls since then are a finished
+    /// block.
     fn drop_alternatives_of_block(&mut self) {
-        let Some(first) = self.choices.iter().rposition(|it| it.is_state_spent) else {
+        let Some(first) = self.frames.iter().rposition(|it| it.is_state_spent) else {
             return;
         };
-        let block = self.choices[first].depth as usize..self.steps.len();
+        let block = self.frames[first].depth as usize..self.placements.len();
         if block
             .rev()
-            .all(|step| self.is_spent(0, self.steps[step].state))
+            .all(|index| self.is_spent(FIRST_KEY, self.placements[index].state))
         {
-            self.choices.truncate(first);
+            self.frames.truncate(first);
         }
     }
 
-    /// Returns whether a state is *spent*: no remaining call can distinguish it from any other
-    /// state that the call does not mention.
+    /// Returns whether no unplaced call needs a state. A failed cas may have a use for any state,
+    /// so on a key that has one, no state is ever spent.
     fn is_spent(&mut self, key: usize, state: StateId) -> bool {
         let demand = self.keys[key].demand.as_mut();
         demand.is_some_and(|it| it.is_spent(state, &self.is_placed))
     }
 
-    /// Returns the last choice's next untried call that can follow, with the state after it.
+    /// Returns the last frame's next untried call that can follow, with the state after it.
+    ///
+    /// The candidates come in three groups: the promising ready calls, the other ready calls, and
+    /// the calls of unknown outcome. So `tried` passes over the ready calls twice.
     fn next_move(&mut self) -> Option<(u32, StateId)> {
         loop {
-            let (tried, count) = (self.choices.last()?.tried as usize, self.ready.len());
-            // Make two passes over the ready calls, the promising ones first. Then try the calls of
-            // unknown outcome.
+            let (tried, count) = (self.frames.last()?.tried as usize, self.ready.len());
+            let is_first_pass = tried < count;
             let call = if tried < 2 * count && self.keys.len() > 1 {
-                self.guided_move(self.ready[tried % count], tried < count)
+                self.guided_move(self.ready[tried % count], is_first_pass)
             } else if tried < 2 * count {
                 let call = self.ready[tried % count];
-                // The first pass takes the calls that are not early, and the second takes the early
-                // ones.
-                (self.is_early(call) == (tried >= count)).then_some(call)
+                let is_promising = !self.is_premature(call);
+                (is_promising == is_first_pass).then_some(call)
             } else {
-                let (call, twin) = *self.unknown.get(tried - 2 * count)?;
-                // If a call needs the current state and nothing can restore it in time, the state
-                // must not change. Every useful call of unknown outcome would change it.
-                let is_lost = self.keys.len() == 1 && self.find_stranded(0, NONE).is_some();
-                if call >= self.now.begun || is_lost {
+                let (call, previous_equal) = *self.unknown.get(tried - 2 * count)?;
+                // Every useful call of unknown outcome changes the state, so rule 2 may forbid all.
+                let must_keep_state =
+                    self.keys.len() == 1 && self.find_stranded(FIRST_KEY, NONE).is_some();
+                // The list is in order of invocation, so the later calls have not begun either.
+                let has_begun = call < self.now.begun;
+                if !has_begun || must_keep_state {
                     return None;
                 }
-                self.is_worth_using(call, twin).then_some(call)
+                self.is_worth_using(call, previous_equal).then_some(call)
             };
 
             let found = call.and_then(|call| Some((call, self.state_after(call)?)));
-            let choice = self.choices.last_mut()?;
-            choice.tried += 1;
+            let frame = self.frames.last_mut()?;
+            frame.tried += 1;
             if found.is_some() {
-                choice.has_moved = true;
+                frame.has_moved = true;
                 return found;
             }
         }
     }
 
-    /// Returns whether a call that may need this call's value still waits behind another write of
-    /// its session.
-    fn is_early(&mut self, call: u32) -> bool {
-        let Key { object, demand, .. } = &mut self.keys[0];
+    /// Returns whether it is probably too soon for a write: a call that may need its value still
+    /// waits behind another call of its own session. That other call may need or write a different
+    /// value, and the write would then be in its way. In the module's example, `write 2` is
+    /// premature.
+    fn is_premature(&mut self, call: u32) -> bool {
+        let Key { object, demand, .. } = &mut self.keys[FIRST_KEY];
         let effect_of = |call: u32| object.effect(self.all.calls[call as usize].class);
         let (Some(state), Some(demand)) = (effect_of(call).leaves(), demand) else {
             return false;
@@ -466,10 +494,11 @@ impl SessionSearch {
 
         let completed = self.all.calls[call as usize].completed;
         let needers = demand.needers_of(state, &self.is_placed);
-        let mut close = needers.take_while(|it| self.all.calls[*it as usize].invoked <= completed);
+        let mut overlapping =
+            needers.take_while(|it| self.all.calls[*it as usize].invoked <= completed);
         // A predecessor that needs the same value can follow `call` at once, so it holds nothing
         // up.
-        close.any(|needer| {
+        overlapping.any(|needer| {
             let previous = self.all.previous[needer as usize];
             previous != NONE
                 && previous != call
@@ -494,18 +523,20 @@ impl SessionSearch {
         stranded.is_none().then_some(state)
     }
 
-    /// Returns whether a call with unknown outcome is free, is the first free one of its class, and
-    /// can be seen next.
-    fn is_worth_using(&mut self, call: u32, twin: u32) -> bool {
-        if !self.is_free(call) || twin != NONE && self.is_free(twin) {
+    /// Returns whether a call with unknown outcome is free, is the first of its equals, and may be
+    /// of use to another call.
+    fn is_worth_using(&mut self, call: u32, previous_equal: u32) -> bool {
+        // Equal calls are interchangeable, so use them in order.
+        let is_equal_one_free = previous_equal != NONE && self.is_free(previous_equal);
+        if !self.is_free(call) || is_equal_one_free {
             return false;
         }
 
         // No call waits for this one, so it can wait until another call on its key is ready.
         let key = self.joint.key_of(call);
         let is_wanted = self.ready.iter().any(|it| self.joint.key_of(*it) == key);
-        let leaves = self.effect(call).leaves();
-        is_wanted && !leaves.is_some_and(|state| self.is_spent(key, state))
+        let written = self.effect(call).leaves();
+        is_wanted && !written.is_some_and(|state| self.is_spent(key, state))
     }
 
     /// Returns whether a call that has begun is *free*: it is not placed, and does not wait for its
@@ -515,34 +546,35 @@ impl SessionSearch {
         !self.is_placed[call as usize] && (previous == NONE || self.is_placed[previous as usize])
     }
 
-    /// Finds a call that could never be placed if `leaving` replaced the current state of this key.
-    fn find_stranded(&mut self, key: usize, leaving: u32) -> Option<u32> {
+    /// Finds a call that would be stranded if the current state of this key changed. `replacing` is
+    /// the call that would change it, which cannot strand itself, or `NONE`.
+    fn find_stranded(&mut self, key: usize, replacing: u32) -> Option<u32> {
         let Key { state, demand, .. } = &mut self.keys[key];
         demand
             .as_mut()?
-            .find_stranded(*state, leaving, &self.is_placed)
+            .find_stranded(*state, replacing, &self.is_placed)
     }
 
-    /// Abandons the last choice, and records the order if it is the longest dead end so far.
-    fn give_up_choice(&mut self) {
+    /// Abandons the last frame, and records the order if it is the longest dead end so far.
+    fn abandon_frame(&mut self) {
         // A configuration without any move is quicker to examine again than to remember.
-        if self.choices.pop().is_some_and(|it| it.has_moved) {
+        if self.frames.pop().is_some_and(|it| it.has_moved) {
             self.failed_bytes += size_of_val(&*self.ready);
             self.failed.insert(self.configuration());
         }
-        if self.steps.len() <= self.deepest.order.len() && self.deepest.blamed.is_some() {
+        if self.placements.len() <= self.deepest.order.len() && self.deepest.blamed.is_some() {
             return;
         }
 
         // Blame a stranded call, or else the ready call that completes first. With several keys,
         // only the first is examined, because the joint check reports no blame.
-        let blamed = self.find_stranded(0, NONE).or_else(|| {
+        let blamed = self.find_stranded(FIRST_KEY, NONE).or_else(|| {
             let ready = self.ready.iter().copied();
             ready.min_by_key(|call| self.call(*call).completed)
         });
         let DeadEnd { order, shared, .. } = &mut self.deepest;
         order.truncate(*shared);
-        order.extend(self.steps[*shared..].iter().map(|step| step.call));
+        order.extend(self.placements[*shared..].iter().map(|it| it.call));
         *shared = order.len();
         self.deepest.blamed = blamed;
     }
@@ -578,7 +610,7 @@ impl SessionSearch {
     }
 
     fn place(&mut self, call: u32, state: StateId) {
-        self.steps.push(Step {
+        self.placements.push(Placement {
             call,
             before: self.now,
             state: self.key(call).state,
@@ -629,14 +661,14 @@ impl SessionSearch {
     }
 
     fn undo(&mut self) {
-        let Some(step) = self.steps.pop() else {
+        let Some(placement) = self.placements.pop() else {
             return;
         };
-        let Step { call, before, .. } = step;
+        let Placement { call, before, .. } = placement;
         self.now = before;
-        self.set_state(call, step.state);
+        self.set_state(call, placement.state);
         self.is_placed[call as usize] = false;
-        self.deepest.shared = self.deepest.shared.min(self.steps.len());
+        self.deepest.shared = self.deepest.shared.min(self.placements.len());
 
         let undone = self.call(call);
         let key = &mut self.keys[self.joint.key_of(call)];

@@ -1,13 +1,9 @@
-//! One object's history as a list of *moments*, each the beginning or the end of a call, and a
-//! cursor that moves through them in both directions.
+//! Prepares one object's history for the search for a linearization. A `Timeline` lists the
+//! *moments*, each the beginning or the end of a call. A `TimeCursor` moves through them in both
+//! directions, as the search advances and backtracks.
 //!
 //! A call holds a *slot* while it is open, and a later call reuses that slot. So a set of open
 //! calls needs only as many bits as there are concurrent calls.
-//!
-//! A call *leaves* the state that the object has after it. It *avoids* a state if it is possible in
-//! all others, like a failed cas. `UNNAMED` stands for all states that no call mentions. Calls with
-//! the same arguments and response form a *class*, and interchangeable calls with unknown outcome
-//! form a *kind*.
 //!
 //! ```text
 //! call 0, slot 0    |-----|
@@ -15,6 +11,14 @@
 //! call 2, slot 0             |--|
 //! moments           B0 B1 E0 B2 E2 E1
 //! ```
+//!
+//! The timeline also records how long each state matters. A call *sees* a state if it can tell that
+//! state from others: a read returns it, or a cas expects it. A failed cas also *avoids* that
+//! state: it is possible in all others. Once no later call sees a state, the search need not place
+//! a write of it, and can treat all such states as one.
+//!
+//! With appends, a state also matters if it can grow into one that is seen. If a read that ends at
+//! moment 9 returns "ab", then "a" counts as seen until moment 9 too.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -40,13 +44,15 @@ pub(crate) struct Timeline {
     pub(crate) slots: usize,
     /// The calls with unknown outcome.
     pub(crate) unknown: PendingOps,
-    /// The last moment at which a call can see each state, for calls that see a single state.
+    /// For each state, the end of the last call that sees it.
     seen_until: Vec<u32>,
-    /// The last moment at which a call avoids each state or its successors.
+    /// For each state, the end of the last call that avoids it.
     avoided_until: Vec<u32>,
-    /// The last moment at which any state can matter.
+    /// The end of the last call that does not declare which states it sees. Until then, every state
+    /// counts as seen.
     any_seen_until: u32,
-    /// The state numbers for the beginnings of strings, if calls append to a string.
+    /// If calls append to a string, a state may be a mere prefix of a recorded string, such as "a"
+    /// of "ab". Such a state has no entry in the lists above. This maps it to the whole string.
     prefixes: PrefixStates,
 }
 
@@ -141,20 +147,27 @@ impl Timeline {
     }
 
     /// Returns the last moment at which a call avoids `state`, or 0 if none does. Such a call is
-    /// possible in every other state, so leaving `state` is useful until then.
+    /// possible in every other state, so a write that replaces `state` is useful until then.
     #[inline]
     pub(crate) fn avoided_until(&self, state: StateId) -> u32 {
         self.last_moment(&self.avoided_until, state)
     }
 
     #[inline]
-    fn last_moment(&self, lasts: &[u32], state: StateId) -> u32 {
-        // The beginning of a string has a state number, but no entry of its own. So use the entry
-        // of the whole string, whose state is the second field in `prefixes`.
-        let text = || lasts.get(self.prefixes.0[self.prefixes.position(state)?].1 as usize);
-        *lasts.get(state as usize).or_else(text).unwrap_or(&0)
+    fn last_moment(&self, until: &[u32], state: StateId) -> u32 {
+        // The prefix of a string matters as long as the whole string does.
+        let of_whole_string = || {
+            let (_base, string) = self.prefixes.0[self.prefixes.position(state)?];
+            until.get(string as usize)
+        };
+        *until
+            .get(state as usize)
+            .or_else(of_whole_string)
+            .unwrap_or(&0)
     }
 
+    /// Returns the call's *class*: a number that it shares with all calls that have the same
+    /// arguments and response.
     #[inline]
     pub(crate) fn class(&self, call: u32) -> u32 {
         self.calls[call as usize].class
@@ -222,22 +235,25 @@ impl Timeline {
         }
     }
 
-    /// Finds the first completion that no order can explain, because no earlier call leaves the
+    /// Finds the first completion that no order can explain, because no earlier call produces the
     /// state that it needs. This finds most wrong reads. Without it, a search would try every order
     /// of the earlier calls to explain them.
     pub(super) fn find_dead_end(&self, object: &Object, rules: &SearchRules) -> Option<u32> {
-        // `left` has 1 for each state that some call leaves. No call needs the unnamed state.
-        let mut left: Vec<u32> = Vec::new();
+        // A set of states, as a list with 1 for each member.
+        let mut produced: Vec<u32> = Vec::new();
+        let insert = |set: &mut Vec<u32>, state: StateId| raise(set, state, 1);
+        // `UNNAMED` stands for the states that no call mentions, so no call needs it.
         for start in rules.starts.iter().copied().filter(|&it| it != UNNAMED) {
-            extend_until(&mut left, start, 1);
+            insert(&mut produced, start);
         }
 
         for (place, &moment) in (0..).zip(&self.moments) {
             match moment {
                 Moment::Begin(call) | Moment::BeginUnknown(call) => {
                     let effect = object.effect(self.class(call));
+                    // `leaves` is the state after the call, if that is always the same.
                     match effect.leaves() {
-                        Some(to) => extend_until(&mut left, to, 1),
+                        Some(to) => insert(&mut produced, to),
                         None if effect.is_read_only() => {}
                         // Only a search can find the results of such a call.
                         None => return None,
@@ -245,10 +261,9 @@ impl Timeline {
                 }
                 Moment::End(call) => {
                     let needed = object.effect(self.class(call)).needs();
-                    let is_missing = |state: StateId| left.get(state as usize) != Some(&1);
-                    if needed.is_some_and(is_missing)
-                        && rules.optional.get(call as usize) != Some(&true)
-                    {
+                    let is_missing = |state: StateId| produced.get(state as usize) != Some(&1);
+                    let is_optional = rules.optional.get(call as usize) == Some(&true);
+                    if needed.is_some_and(is_missing) && !is_optional {
                         return Some(place);
                     }
                 }
@@ -259,8 +274,8 @@ impl Timeline {
 
     /// Records the last moment at which a call sees or avoids each state.
     fn index_visibility(&mut self, object: &Object) {
-        // Until this moment, calls that are always possible may replace a state with a successor.
-        let mut extended_until = 0;
+        // The end of the last append, or 0 if there is none.
+        let mut appends_until = 0;
         for (number, call) in self.calls.iter().enumerate() {
             let effect = object.effect(call.class);
             if call.is_unknown() && effect.is_read_only() {
@@ -270,41 +285,42 @@ impl Timeline {
             let until = self.ends[number].moment;
 
             if let Effect::Avoid(state) = effect {
-                extend_until(&mut self.avoided_until, state, until);
+                raise(&mut self.avoided_until, state, until);
             }
             match effect.sees() {
-                Visibility::One(state) => extend_until(&mut self.seen_until, state, until),
-                // A call that is possible in every state, such as an append.
+                Visibility::One(state) => raise(&mut self.seen_until, state, until),
+                // An append is possible in every state (`Total`), so it sees none itself. But it
+                // carries the state on to later calls.
                 Visibility::Any if effect == Effect::Total => {
-                    extended_until = extended_until.max(until);
+                    appends_until = appends_until.max(until);
                 }
                 Visibility::Any => self.any_seen_until = self.any_seen_until.max(until),
                 Visibility::None => {}
             }
         }
 
-        if extended_until == 0 {
+        if appends_until == 0 {
             return;
         }
 
-        // A state also matters if it leads to one that a call sees or avoids. If the successors are
-        // unknown, every state matters. Both calls return the same prefixes, so one result is
-        // enough.
+        // `propagate` raises the entry of each state to those of the states that appends can turn
+        // it into. Its result is the same for both lists. `None` means that the object does not
+        // know where appends lead, so every state matters until the last append.
         object.steps.propagate(&mut self.avoided_until);
         match object.steps.propagate(&mut self.seen_until) {
             Some(prefixes) => self.prefixes = prefixes,
-            None => self.any_seen_until = self.any_seen_until.max(extended_until),
+            None => self.any_seen_until = self.any_seen_until.max(appends_until),
         }
     }
 }
 
-/// Records that `state` matters at least until the moment `until`.
-fn extend_until(lasts: &mut Vec<u32>, state: StateId, until: u32) {
+/// Raises the entry of `state` to at least `value`. Missing entries count as 0.
+fn raise(by_state: &mut Vec<u32>, state: StateId, value: u32) {
     let state = state as usize;
-    if lasts.len() <= state {
-        lasts.resize(state + 1, 0);
+    if by_state.len() <= state {
+        by_state.resize(state + 1, 0);
     }
-    lasts[state] = until.max(lasts[state]);
+    by_state[state] = value.max(by_state[state]);
 }
 
 /// A position in a timeline, with the open calls.
@@ -314,7 +330,8 @@ pub(crate) struct TimeCursor<B> {
     pub(crate) open: B,
     /// The call in each open slot.
     holders: Vec<u32>,
-    /// For each kind of call with unknown outcome, the number of calls that have begun.
+    /// Interchangeable calls with unknown outcome form a *kind*. For each kind, this counts the
+    /// calls that have begun.
     begun: Vec<u32>,
 }
 

@@ -1,10 +1,12 @@
 //! Refutes a history by the calls around the completion at which a search is stuck.
 //!
-//! A search finds a violation early, but proves it only by trying every order of all earlier calls.
-//! A *window* is a stretch of time, and is checked without the rest of the history:
+//! A search for a linearization soon reaches a wrong response, and is then *stuck*: no order gets
+//! past that completion. But to prove that none does, it must try every order of all earlier calls.
+//! A *window* is a short span of time before that completion, and is checked without the rest of
+//! the history:
 //!
 //! - The object may be in any state at its beginning.
-//! - The calls that lie within it are needed.
+//! - The calls that lie within it are *needed*: an order must contain them.
 //! - The calls that cross an edge are optional. So are all earlier calls with unknown outcome.
 //!
 //! ```text
@@ -16,15 +18,15 @@
 //! window           [--------------]
 //! ```
 //!
-//! **A window without an order refutes the history.** Suppose that the history has an order, so that
-//! each call takes effect at a moment of its interval. The calls whose moments lie in the window
+//! **A window without an order refutes the history.** Suppose that the history has an order, so
+//! that each call takes effect at a point in its interval. The calls whose points lie in the window
 //! are consecutive in that order, and begin in some state. They include every call within the
 //! window, and otherwise only calls that cross an edge. So they are an order of the window. This
 //! remains true if fewer calls are needed. A window with an order proves nothing.
 //!
 //! Amid many busy clients, even a short window has too many orders. So a window can have a *focus*:
-//! the state that the stuck call sees. Then only writes and the calls that see this state are
-//! needed, and [`super::subhistory`] leaves out most of the others.
+//! the state that the stuck call *sees*, that is, returns or expects. Then only writes and the
+//! calls that see this state are needed, and [`super::subhistory`] leaves out most of the others.
 //!
 //! A *move* is one decision of a search, such as to put a call next in the order. Moves also
 //! measure its work.
@@ -43,8 +45,8 @@ const CALLS_PER_MOVE: u64 = 4;
 /// The memory for each call of a window: three copies of it, two timelines, and the selector.
 const CALL_BYTES: usize = 128;
 
-/// A stretch of a history. Its edges are positions among all events, so they mean the same in every
-/// prefix of the history.
+/// A span of a history. Its edges are positions among all events, like `Call::invoked`, so they
+/// mean the same in every prefix of the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TimeWindow {
     pub(crate) first: u32,
@@ -104,19 +106,26 @@ impl TimeWindow {
 
         let needed = self.needed_calls(object, &calls);
         let timeline = Timeline::new(object, calls, limiter).ok()?;
-        // The 0 is the first moment of the timeline, which has only the calls that overlap the
-        // window.
-        let part = CallSelector::new(object, &timeline).choose(&needed, 0, StartState::Anywhere);
+        // The timeline has only the calls that overlap the window, so none is too early to include.
+        let omit_before = 0;
+        let part =
+            CallSelector::new(object, &timeline).choose(&needed, omit_before, StartState::Anywhere);
         part.is_refuted(object, moves, limiter)
     }
 }
 
-/// Returns whether "any state" can be reduced to a short list: no call distinguishes more than one
-/// state from all others.
+/// Returns whether a window of these calls can start in "any state".
+///
+/// The search needs a short list of start states. If each call tells at most one state from all
+/// others, as a read of a register does, the list has those states, and one that stands for the
+/// rest. A call with `Visibility::Any`, such as an append, may depend on any state, so no list is
+/// enough.
 pub(crate) fn supports_windows(object: &Object, calls: &[Call]) -> bool {
     let is_supported = |call: &Call| {
         let effect = object.effect(call.class);
-        effect.sees() != Visibility::Any || call.is_unknown() && effect.is_read_only()
+        // A read without a response is left out of every search.
+        let is_ignored = call.is_unknown() && effect.is_read_only();
+        effect.sees() != Visibility::Any || is_ignored
     };
     // A model, which a user supplies at run time, cannot start in a state that it does not know.
     !object.steps.is_model() && calls.iter().all(is_supported)
@@ -131,18 +140,18 @@ pub(crate) fn find_refuted_window(
     limiter: &mut Limiter<'_>,
 ) -> Option<TimeWindow> {
     // A window with more calls than there are moves would not be decided.
-    let firsts: Vec<u32> = invocations_back_from(timeline, stuck)
+    let beginnings: Vec<u32> = invocations_back_from(timeline, stuck)
         .take(moves as usize)
         .collect();
     let longest = TimeWindow {
-        first: *firsts.last()?,
+        first: *beginnings.last()?,
         last: timeline.calls[stuck as usize].completed,
         focus: None,
     };
     let windows = NestedWindows {
         object,
         calls: longest.overlapping_calls(&timeline.calls),
-        firsts,
+        beginnings,
         last: longest.last,
     };
     if !limiter.reserve(windows.calls.len() * CALL_BYTES) {
@@ -161,6 +170,7 @@ pub(crate) fn find_refuted_window(
 
 /// Returns the positions at which `call` and the completed calls before it began, latest first.
 fn invocations_back_from(timeline: &Timeline, call: u32) -> impl Iterator<Item = u32> {
+    // `moments` lists the invocations and completions in order.
     let end = timeline.ends[call as usize].moment as usize;
     let earlier = timeline.moments[..end].iter().rev();
     let earlier = earlier.skip_while(move |&&moment| moment != Moment::Begin(call));
@@ -176,7 +186,7 @@ struct NestedWindows<'a> {
     /// The calls that overlap the longest window.
     calls: Vec<Call>,
     /// The beginning of each window, from the shortest to the longest.
-    firsts: Vec<u32>,
+    beginnings: Vec<u32>,
     last: u32,
 }
 
@@ -191,14 +201,14 @@ impl NestedWindows<'_> {
         limiter: &mut Limiter<'_>,
     ) -> Option<TimeWindow> {
         // The windows before `low` have an order, and those from `high` on are too hard.
-        let (mut low, mut high) = (0, self.firsts.len());
+        let (mut low, mut high) = (0, self.beginnings.len());
         // Reserving no memory just checks the limits.
         while low < high && moves > 0 && limiter.reserve(0) {
             // While windows have an order, `low` becomes `next + 1`, so the indices tried are 0, 2,
             // 6, 14, ….
             let next = low.midpoint(high).min(2 * low);
             let window = TimeWindow {
-                first: self.firsts[next],
+                first: self.beginnings[next],
                 last: self.last,
                 focus,
             };

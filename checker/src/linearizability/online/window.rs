@@ -1,19 +1,23 @@
-//! The recent operations on one key, which `Online` checks again as they grow.
+//! The recent operations on one key, its *window*. The live checker `Online` searches the window
+//! for a linearizable order again and again, while the history is recorded.
 //!
-//! Once a window has an order, it forgets the operations that later ones cannot depend on.
-//! Forgetting never removes an order, so a violation in a window is also a violation of the
-//! history. There are two cases:
+//! To stay short, a window that has an order *forgets* the operations that later ones cannot depend
+//! on. That may hide a violation, but never invents one. The whole history is checked at the end in
+//! any case. There are two ways to forget:
 //!
-//! - A write hides everything that completed before it began. An operation with unknown outcome
-//!   stays, because it may take effect at any later time, unless it certainly has already.
-//! - If no operation is open and every order ends in the same state, that is the new initial state.
+//! 1. Counters, locks and containers: take the first calls, if they all complete before the others
+//!    begin. If all their orders end in the same state, that becomes the new initial state. A call
+//!    with unknown outcome never completes, so nothing after it is forgotten.
+//! 2. Registers: a write *hides* the calls that completed before it began. For example, after
+//!    `write 1`, `read -> 1` and `write 2` in a row, no later call can depend on the first two. A
+//!    write with unknown outcome stays, because it may take effect at any later time, unless it
+//!    certainly has already.
 //!
-//! For example, after `write 1`, `read -> 1` and `write 2` in a row, no later call can depend on
-//! the first two. They are forgotten once enough calls have followed.
+//! Sets and logs forget nothing.
 //!
-//! The first case can add orders: an operation with unknown outcome may have taken effect before
-//! the write without proof, and forgotten reads no longer say which of two writes came first. Sets
-//! and logs forget nothing. Counters, locks and containers forget nothing after an unknown outcome.
+//! Only the second way can hide a violation. A forgotten read may have been the only proof that one
+//! of two concurrent writes came first, or that a write with unknown outcome had already taken
+//! effect.
 //!
 //! A *move* is one decision of a search, such as to put a call next in the order. Moves also
 //! measure its work.
@@ -43,8 +47,8 @@ const MEMORY_MAX: usize = 1 << 28;
 /// The usual memory for each operation while it is checked, in bytes.
 const BYTES_TO_JUDGE: usize = 256;
 
-/// The number of calls that must have begun after a write and all that overlap it, before the write
-/// hides anything.
+/// The number of calls that must have begun after a write and after all calls that overlap it,
+/// before the write hides anything.
 const CALLS_KEPT: usize = 8;
 
 /// The number of recent writes that are examined to find one that hides earlier calls.
@@ -129,7 +133,7 @@ impl KeyWindow {
         self.events += 1;
     }
 
-    /// Checks the operations, and forgets those that are settled.
+    /// Checks the operations, and forgets those that are no longer needed.
     ///
     /// # Errors
     ///
@@ -151,10 +155,10 @@ impl KeyWindow {
         let (mut order, mut is_explained) = (Vec::new(), true);
         // Some objects are split into independent parts, such as the elements of a set.
         for part in &parts {
-            let mut judge = KeyChecker::new(&part.object, part.all_calls().collect(), None);
-            match judge.decide_within(moves, &budget) {
+            let mut checker = KeyChecker::new(&part.object, part.all_calls().collect(), None);
+            match checker.decide_within(moves, &budget) {
                 SearchStatus::Refuted => return Ok(self.first_violation(&parts, moves, &budget)),
-                SearchStatus::Explained if let Some(found) = judge.order() => order = found,
+                SearchStatus::Explained if let Some(found) = checker.order() => order = found,
                 SearchStatus::Explained | SearchStatus::Paused => is_explained = false,
             }
         }
@@ -165,7 +169,7 @@ impl KeyWindow {
         self.judged_events = self.events;
         // Forget operations only if the key was checked as a whole, and not in parts.
         if let [whole @ KeyHistory { part: None, .. }] = &parts[..] {
-            self.forget_settled(whole, &order);
+            self.forget_old_operations(whole, &order);
         }
         Ok(WindowResult::Explained)
     }
@@ -185,8 +189,8 @@ impl KeyWindow {
             let completion = it.completion.as_ref().map(|end| (end.kind, &end.value));
             let pushed = reader.push(number, asked, completion, it.invoked, it.completed);
             pushed.map_err(|(InCall(expected) | InAnswer(expected))| expected)?;
-            // A model may let a read return anything until the system has settled. Such a read
-            // proves nothing while the history still grows.
+            // A specification that the user supplied may declare that a read only has to be correct
+            // eventually. Such a read proves nothing while the history still grows.
             reader.ignore_if_eventual(it.f);
         }
         Ok(reader.into_parts())
@@ -210,15 +214,17 @@ impl KeyWindow {
             parts.all(|part| refutes(part, position, moves, budget) != Some(true))
         });
         let first = ends.get(first).or(ends.last());
-        first.map_or(WindowResult::GivenUp, |end| WindowResult::Refuted(end.1))
+        first.map_or(WindowResult::GivenUp, |&(_, index)| {
+            WindowResult::Refuted(index)
+        })
     }
 
     /// Forgets operations as the module describes. `order` is an order of the calls of `key`.
-    fn forget_settled(&mut self, key: &KeyHistory, order: &[u32]) {
+    fn forget_old_operations(&mut self, key: &KeyHistory, order: &[u32]) {
         // `NEVER - 1` lies after every event, so these are the calls of the whole history.
         let (calls, operations) = key.calls(NEVER - 1);
         let mut is_kept = vec![false; self.len()];
-        let is_settled = match settled_prefix(key, &calls, order) {
+        let is_forgotten = match finished_prefix(key, &calls, order) {
             Some((length, state)) => {
                 self.initial = Some(state);
                 (0..calls.len()).map(|call| call < length).collect()
@@ -229,13 +235,13 @@ impl KeyWindow {
             }
         };
 
-        // `calls` lacks the operations that failed or reveal nothing, so those are dropped. So are
-        // reads that ended with an unknown outcome.
-        for ((call, operation), is_settled) in calls.iter().zip(operations).zip(is_settled) {
-            let has_given_up =
+        // Operations that failed or reveal nothing have no call, so `is_kept` stays false for them.
+        // Reads that ended with an unknown outcome are dropped too.
+        for ((call, operation), is_forgotten) in calls.iter().zip(operations).zip(is_forgotten) {
+            let has_ended_unknown =
                 call.is_unknown() && self.operations[operation as usize].completed != NEVER;
-            let is_void = has_given_up && key.object.effect(call.class).is_read_only();
-            is_kept[operation as usize] = !is_settled && !is_void;
+            let is_lost_read = has_ended_unknown && key.object.effect(call.class).is_read_only();
+            is_kept[operation as usize] = !is_forgotten && !is_lost_read;
         }
 
         let mut is_kept = is_kept.into_iter();
@@ -246,15 +252,16 @@ impl KeyWindow {
 
 /// Finds the longest prefix of calls that complete before all others begin. Returns its length and
 /// final state, if all orders agree on that state.
-fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(usize, Value)> {
+fn finished_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(usize, Value)> {
     use Spec::*;
-    // The state of these objects depends only on which calls took effect, and so does a container's
-    // size.
-    let is_commutative = matches!(
+    // All valid orders of the same calls leave these objects in the same state. For example, a lock
+    // is held if it was acquired more often than released. For a container, that is true only of
+    // its size. So its state is certain only if it ends up empty.
+    let is_order_independent = matches!(
         key.spec,
         Counter | Mutex | OwnedMutex | ReentrantMutex | FencedLock | Semaphore | ReadersWriterLock
     );
-    if !is_commutative && !key.spec.is_container() {
+    if !is_order_independent && !key.spec.is_container() {
         return None;
     }
 
@@ -266,10 +273,11 @@ fn settled_prefix(key: &KeyHistory, calls: &[Call], order: &[u32]) -> Option<(us
         }
     }
 
+    // These calls precede all others in real time, so they are also the first calls of `order`.
     let state = key.object.state_after(calls, order.get(..length?)?)?;
     match key.object.steps.show(state) {
         // The content of a container depends on the order, unless it is empty.
-        Value::List(elements) if !is_commutative && !elements.is_empty() => None,
+        Value::List(elements) if !is_order_independent && !elements.is_empty() => None,
         // A number beyond 64 bits is shown as a string, which cannot be an initial value.
         Value::Text(_) => None,
         state => Some((length?, state)),
@@ -283,19 +291,23 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
         return vec![false; calls.len()];
     };
 
-    // An unknown outcome is settled if a hidden call needs a state that only this call can leave.
+    // A write with unknown outcome has certainly taken effect if a hidden call needed its value,
+    // and the value has no other possible source. Other sources are a call whose result is not
+    // known in advance, the initial state, and a second write of the value.
     let uses = state_uses(object, calls, write);
     let has_taken_effect = |effect: Effect<StateId>| {
-        let state = effect.leaves();
-        !uses.contains_key(&None)
-            && state != Some(object.initial)
-            && uses[&state].writers == 1
-            && uses[&state].is_needed_by_hidden
+        let written = effect.leaves();
+        let is_only_source = !uses.contains_key(&None)
+            && written != Some(object.initial)
+            && uses[&written].writers == 1;
+        is_only_source && uses[&written].is_needed_by_hidden
     };
 
     let is_hidden = |call: &Call| {
         let effect = object.effect(call.class);
         if effect.is_read_only() {
+            // A read that overlaps the write must go too, because it may have returned a value
+            // whose write is forgotten.
             call.invoked < write.completed
         } else if call.is_unknown() {
             has_taken_effect(effect)
@@ -308,12 +320,15 @@ fn hidden_calls(object: &Object, calls: &[Call], open: u32) -> Vec<bool> {
 
 /// Finds the last write after which no call can depend on an earlier state.
 fn hiding_write<'a>(object: &Object, calls: &'a [Call], open: u32) -> Option<&'a Call> {
+    // A call's class identifies its arguments and response, and so its effect.
     let effect = |call: &Call| object.effect(call.class);
     let is_write = |call: &Call| matches!(effect(call), Effect::Replace(_));
     let first_kept = calls.iter().rev().nth(CALLS_KEPT - 1);
     let until = first_kept.map_or(0, |call| call.invoked).min(open);
 
-    // A call that overlaps the write may come before it, and so must not need an earlier state.
+    // A call that overlaps the write may come before it. An overlapping read is forgotten, and
+    // another write needs no earlier state. But a cas may need one, and then this write cannot hide
+    // anything.
     let can_hide = |write: &&Call| {
         let begun = calls.partition_point(|call| call.invoked < write.completed);
         let overlaps = |call: &&Call| !call.is_unknown() && call.completed > write.invoked;
@@ -329,7 +344,7 @@ fn hiding_write<'a>(object: &Object, calls: &'a [Call], open: u32) -> Option<&'a
 
 #[derive(Default)]
 struct StateUse {
-    /// The number of calls that may leave the state.
+    /// The number of calls that may write the state.
     writers: u32,
     is_needed_by_hidden: bool,
 }

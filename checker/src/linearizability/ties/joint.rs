@@ -1,9 +1,11 @@
 //! Decides whether all keys of a history with equal times have one order together. The checker of
 //! linearizability calls this after it has found an order for each key by itself.
 //!
-//! Two sessions may each write a key and then miss the write of the other, all within one tick of
-//! the clock. Each key then has an order, but one key needs the first session to be ahead, and the
-//! other needs the second.
+//! Linearizability is normally local, so that would be enough. But within one tick of a coarse
+//! clock, the times order nothing. There, only the *sessions* order the calls: each process made
+//! its calls one after another, also across keys. So two sessions may each write a key and then
+//! miss the write of the other, all within one tick. Each key then has an order, but one key needs
+//! the first session to be ahead, and the other needs the second.
 
 use std::sync::Arc;
 
@@ -15,10 +17,11 @@ use crate::linearizability::engines::sessions::{JointCalls, NONE, SessionCalls, 
 use crate::linearizability::limiter::Limiter;
 use crate::linearizability::scheduler::KeyJob;
 
-/// The number of moves without a longer order after which the search gives up. They take a few
-/// seconds.
+/// The number of *moves* (decisions of the search) without a longer order after which the search
+/// gives up. They take a few seconds.
 const MOVES_WITHOUT_GAIN_MAX: u64 = 1 << 21;
 
+/// The number of moves between two checks of the search's progress.
 const MOVES_IN_TURN: u64 = 1 << 12;
 
 /// A key whose calls have an order.
@@ -32,6 +35,7 @@ pub(super) struct OrderedKey<'a> {
 /// A search for one order of the calls on all keys.
 pub(super) struct JointCheck {
     objects: Vec<Arc<Object>>,
+    /// The key of each call, as an index into `objects`.
     keys: Vec<u32>,
     /// The calls with only the order that the history proves: that of their times and their
     /// sessions.
@@ -70,35 +74,39 @@ impl JointCheck {
     /// Prepares the search. `processes` has, for each key, the process of each call.
     pub(super) fn new(keys: Vec<OrderedKey<'_>>, processes: Vec<Vec<u64>>, ticks: &Ticks) -> Self {
         // Number the calls of all keys together, in order of invocation.
-        let mut places = Vec::new();
-        for (key, own) in (0_u32..).zip(&keys) {
-            let calls = own.calls.iter().zip(0_u32..);
-            places.extend(calls.map(|(call, place)| (call.invoked, key, place)));
+        let mut by_invocation = Vec::new();
+        for (key, ordered) in (0_u32..).zip(&keys) {
+            let calls = ordered.calls.iter().zip(0_u32..);
+            by_invocation
+                .extend(calls.map(|(call, index_in_key)| (call.invoked, key, index_in_key)));
         }
-        places.sort_unstable();
+        by_invocation.sort_unstable();
 
-        let mut numbers = vec![Vec::new(); keys.len()];
+        // For each key, the joint number of each of its calls.
+        let mut joint_numbers = vec![Vec::new(); keys.len()];
         let (mut guessed, mut sessions) = (Vec::new(), Vec::new());
-        for (number, &(_, key, place)) in (0..).zip(&places) {
-            numbers[key as usize].push(number);
-            guessed.push(keys[key as usize].calls[place as usize]);
-            sessions.push(processes[key as usize][place as usize]);
+        for (number, &(_, key, index_in_key)) in (0..).zip(&by_invocation) {
+            joint_numbers[key as usize].push(number);
+            guessed.push(keys[key as usize].calls[index_in_key as usize]);
+            sessions.push(processes[key as usize][index_in_key as usize]);
         }
         let proved = Arc::new(ticks.proved_calls(&guessed, &sessions));
         drop((guessed, sessions, processes));
 
         // Each key's own order becomes its *guide*, which the search follows where it can.
         let mut joint = JointCalls {
-            keys: places.into_iter().map(|(_, key, _)| key).collect(),
-            guides: vec![NONE; proved.calls.len()],
+            keys: by_invocation.into_iter().map(|(_, key, _)| key).collect(),
+            previous_in_guide: vec![NONE; proved.calls.len()],
         };
-        for (key, numbers) in keys.iter().zip(numbers) {
-            for both in key.order.windows(2) {
-                joint.guides[numbers[both[1] as usize] as usize] = numbers[both[0] as usize];
+        for (key, numbers) in keys.iter().zip(joint_numbers) {
+            for pair in key.order.windows(2) {
+                let (earlier, later) = (numbers[pair[0] as usize], numbers[pair[1] as usize]);
+                joint.previous_in_guide[later as usize] = earlier;
             }
         }
 
         let objects = Vec::from_iter(keys.into_iter().map(|key| Arc::clone(key.object)));
+        // Where it has a choice, the search first tries the call that probably ended first.
         let ranks = ticks.likely_positions(&proved);
         JointCheck {
             keys: joint.keys.clone(),
@@ -108,14 +116,18 @@ impl JointCheck {
         }
     }
 
+    /// Returns whether the keys have one order. Returns `None` if the search stops making progress,
+    /// or gives up because a call has several possible results.
     pub(super) fn run(&mut self, limiter: &mut Limiter<'_>) -> Option<bool> {
         let mut moves_without_gain = 0;
         while moves_without_gain < MOVES_WITHOUT_GAIN_MAX && !self.search.is_given_up {
-            let reached = self.search.reach();
+            let reached = self.search.longest_order_len();
             match self.search.run(MOVES_IN_TURN, limiter) {
                 SearchStatus::Explained => return self.is_valid_order().then_some(true),
                 SearchStatus::Refuted => return (!self.search.is_given_up).then_some(false),
-                SearchStatus::Paused if self.search.reach() > reached => moves_without_gain = 0,
+                SearchStatus::Paused if self.search.longest_order_len() > reached => {
+                    moves_without_gain = 0
+                }
                 SearchStatus::Paused => moves_without_gain += MOVES_IN_TURN,
             }
         }

@@ -1,12 +1,19 @@
-//! Asks a model for the outcomes of one call in one state.
+//! Asks a user's model for the outcomes of one call in one state. An *outcome* is a response
+//! together with the next state. The error of these functions, a `Doubt`, says why the outcomes are
+//! not known.
 //!
 //! Instead of outcomes, the model may reply with a request for a part of the response, such as the
 //! id that `create()` returned. It is then called again with that part. If the history has no
 //! response, the model is called once for each guess, and the outcomes of all guesses are possible.
 //!
-//! The guesses are the values that were *seen* in the history, a *made-up* value far above all
-//! others, and *gaps*: unseen values just above the seen ones. A *class* is a call with its
-//! recorded response.
+//! If a later operation saw the lost id, it is among the values that were *seen* in the history.
+//! Otherwise, any value will do that differs from the others and fits into their order. So the
+//! other guesses are a *fresh* value far above all others, and a *gap*: an unseen value just above
+//! a seen one. If the history has the ids 3 and 7, the gaps include 4, 5, 6, 8 and 9. Only the
+//! smallest gap that the model accepts is used.
+//!
+//! The first search of a key is quick. If it refutes the key, it is repeated *thoroughly*, which
+//! `scrutiny` records. A *class* is a call with its recorded response.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -58,12 +65,16 @@ impl KeySteps {
         self.model_steps.fetch_add(1, Relaxed);
         let model = self.context.model;
         let is_guess = !step.parts.is_empty() && !matches!(answer, Answer::Known(_));
-        // A refuted search is repeated thoroughly. The model must then give each reply twice.
-        match &*model.reply(step, self.scrutiny().is_thorough())? {
+        // A violation must not rest on a model whose replies vary by chance. So in a thorough
+        // search, the model has to give each reply twice.
+        let must_confirm = self.scrutiny().is_thorough();
+        match &*model.reply(step, must_confirm)? {
             Reply::Outcomes(all) => outcomes.extend_from_slice(all),
             // Ignore an error after a guess, which may have a form that no real response has.
             Reply::Error(_) if is_guess => {}
             Reply::Error(error) => {
+                // `EVERY_STATE` reminds the author that the search also tries orders that never
+                // happened.
                 let what = format!("failed: {}\n  {EVERY_STATE}", error.text);
                 return Err(model.fail_at(step, error.place.as_deref(), &what).into());
             }
@@ -75,7 +86,8 @@ impl KeySteps {
                 Answer::Known(whole) => {
                     self.try_part(step, path, part_at(whole, path), answer, outcomes)?;
                 }
-                // An `Echo` only repeats the argument, so the real response is unknown too.
+                // `Echo` is a completion that only repeats the argument, so the real response is
+                // unknown too.
                 Answer::Echo | Answer::Unknown => self.guess_part(step, path, outcomes)?,
             },
         }
@@ -91,7 +103,7 @@ impl KeySteps {
         answer: &Answer,
         outcomes: &mut Vec<Outcome>,
     ) -> Result<bool, Doubt> {
-        let known = outcomes.len();
+        let count_before = outcomes.len();
         step.parts.push(AnswerPart {
             path: path.to_vec(),
             value: value.clone(),
@@ -103,7 +115,7 @@ impl KeySteps {
         if outcomes.len() > POSSIBLE_MAX {
             return Err(Doubt::TooManyStates);
         }
-        Ok(outcomes.len() > known)
+        Ok(outcomes.len() > count_before)
     }
 
     /// Adds the outcomes for every value that a part of an unknown response may have had.
@@ -114,10 +126,15 @@ impl KeySteps {
         outcomes: &mut Vec<Outcome>,
     ) -> Result<(), Doubt> {
         let guesses = self.guesses(step, path).ok_or(Doubt::CannotGuess)?;
-        for value in guesses.seen.iter().chain(&guesses.made_up(&step.state)) {
+        for value in guesses
+            .seen
+            .iter()
+            .chain(&guesses.fresh_values(&step.state))
+        {
             self.try_part(step, path, value, &Answer::Unknown, outcomes)?;
         }
 
+        // There is one list of gaps for each form that the part may have, such as number or string.
         for gaps in &guesses.gaps {
             outcomes.extend(self.smallest_accepted(step, path, &gaps.ascending)?);
         }

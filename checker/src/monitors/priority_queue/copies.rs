@@ -4,8 +4,13 @@
 //!
 //! Equal values never block each other, and a poll may have taken any of them. So a history is
 //! valid exactly if it is valid for some assignment of inserts to polls. One valid assignment is
-//! enough. A refutation must hold for all assignments, so the blamed operations are tried with
-//! every one.
+//! enough, but a refutation must hold for all of them.
+//!
+//! If a round fails, it *blames* a few operations that have no order by themselves. The next step
+//! takes those, with all other operations on their values, and tries this subset with every
+//! assignment. An order of the whole history stays valid when other values are removed. So if no
+//! assignment suits the subset, the history is refuted. Otherwise, the next round uses the one that
+//! did.
 //!
 //! This history is valid if the first poll took the first 7, and invalid with the other assignment:
 //!
@@ -143,18 +148,19 @@ impl<'a> Matching<'a> {
                 .iter()
                 .filter_map(|&operation| self.value(operation))
                 .collect();
-            let mut few = self.related_ops(&blamed, &values);
+            let mut subset = self.related_ops(&blamed, &values);
             let polls = self.ambiguous_polls(&values);
             if polls.len() > POLLS_MAX {
                 return None;
             }
 
             let mut choices = CHOICES_MAX;
-            if !self.try_assignments(&few, &polls, 0, rank, &mut choices, limiter)? {
-                // An operation of unknown outcome is free to have no effect, so the rest has no
-                // order without it either.
-                few.retain(|&operation| self.intervals[operation as usize].completed.is_some());
-                return Some(Decision::refuted(few));
+            if !self.try_assignments(&subset, &polls, 0, rank, &mut choices, limiter)? {
+                // Blame only the completed operations. If they had an order by themselves, the
+                // subset would have one too, in which the operations of unknown outcome have no
+                // effect.
+                subset.retain(|&operation| self.intervals[operation as usize].completed.is_some());
+                return Some(Decision::refuted(subset));
             }
         }
         None
@@ -186,11 +192,11 @@ impl<'a> Matching<'a> {
             .collect()
     }
 
-    /// Tries all assignments of the polls from `place` on. Returns whether the operations in `few`
-    /// are valid with one of them, and keeps it. `None` if `choices` or a limit runs out.
+    /// Tries all assignments of the polls from `place` on. Returns whether the operations in
+    /// `subset` are valid with one of them, and keeps it. `None` if `choices` or a limit runs out.
     fn try_assignments(
         &mut self,
-        few: &[u32],
+        subset: &[u32],
         polls: &[u32],
         place: usize,
         rank: &dyn Fn(u32) -> u32,
@@ -199,7 +205,7 @@ impl<'a> Matching<'a> {
     ) -> Option<bool> {
         let Some(&poll) = polls.get(place) else {
             *choices = choices.checked_sub(1)?;
-            let decided = self.decide_for(few, rank, limiter)?;
+            let decided = self.decide_for(subset, rank, limiter)?;
             return Some(matches!(decided, Decision::Order(_)));
         };
 
@@ -212,7 +218,7 @@ impl<'a> Matching<'a> {
             let began = self.intervals[put as usize].from();
             if is_free && began <= self.intervals[poll as usize].until() {
                 self.took[poll as usize] = put;
-                if self.try_assignments(few, polls, place + 1, rank, choices, limiter)? {
+                if self.try_assignments(subset, polls, place + 1, rank, choices, limiter)? {
                     return Some(true);
                 }
             }
@@ -223,12 +229,12 @@ impl<'a> Matching<'a> {
     /// Decides some of the operations with the current assignment.
     fn decide_for(
         &self,
-        some: &[u32],
+        operations: &[u32],
         rank: &dyn Fn(u32) -> u32,
         limiter: &mut Limiter<'_>,
     ) -> Option<Decision> {
         // Use the number of each insert as its value, which makes all values distinct.
-        let role = |&number: &u32| {
+        let with_distinct_value = |&number: &u32| {
             let interval = &self.intervals[number as usize];
             interval.with(match interval.operation {
                 ItemOp::Put(_) => ItemOp::Put(number),
@@ -236,11 +242,12 @@ impl<'a> Matching<'a> {
                 ItemOp::Peek(_) => unreachable!("a history with peeks gets no matching"),
             })
         };
-        let roles: Vec<Interval<ItemOp>> = some.iter().map(role).collect();
+        let distinct: Vec<Interval<ItemOp>> = operations.iter().map(with_distinct_value).collect();
 
-        let rank = |put| self.value(put).map_or(NONE, rank);
-        let decided = super::decide_distinct(&roles, &rank, limiter)?;
-        Some(decided.renumber(|it| Some(some[it as usize])))
+        // A poll without an insert has the value `NONE`. It refutes the history whatever its rank.
+        let rank_of_insert = |insert| self.value(insert).map_or(NONE, rank);
+        let decided = super::decide_distinct(&distinct, &rank_of_insert, limiter)?;
+        Some(decided.renumber(|it| Some(operations[it as usize])))
     }
 }
 

@@ -11,16 +11,32 @@
 //! (`subsets`). Transfers commute, so their order between two reads does not matter, and those that
 //! cancel out are left for later.
 //!
-//! Transfers with the same accounts and amount are of one *kind*. Within a kind, the search takes
+//! Transfers with the same accounts and amount are of one *class*. Within a class, the search takes
 //! the transfer that completes first.
 //!
-//! Transfers of unknown outcome may take effect at any time, or never. Few do between two reads, so
-//! the search first allows one, and then more. Many of them can explain nearly any read, and a
-//! refutation then takes too long.
+//! Two things can make the search slow. For each, it first leaves out the unlikely moves, and adds
+//! them only where it gets stuck. A refutation counts only if nothing was left out.
+//!
+//! # Unknown outcomes: the effort
+//!
+//! A transfer of unknown outcome may take effect at any time, or never. Some combination of them
+//! can explain nearly any read, so to try all combinations would take too long. But few really take
+//! effect between two reads. The *effort* limits their number, at first to one. Each *region* of
+//! the history has its own effort, which rises if the search is stuck there. If that does not help,
+//! `search_with` starts again without limits.
+//!
+//! # Overdrafts: the strategy
 //!
 //! If no account may be overdrawn, transfers no longer commute: one may have to wait for the money
-//! that another brings. The search then also places a transfer only for that purpose. If it finds
-//! no order soon, it checks that there is one with overdrafts before it tries every order.
+//! that another brings. So a transfer may have to be placed although no read shows it yet. The
+//! *strategy* says which of these extra moves are tried. `find` runs up to four searches, each with
+//! its own efforts:
+//!
+//! 1. `Likely` places an extra transfer only if it pays for one that is due, or lacks money later.
+//!    Where it is stuck, it also tries all open transfers, within a narrow *window* of events.
+//! 2. `Overdrafts` needs no extra moves. If even this finds no order, the history is refuted.
+//! 3. `Likely` again, with a wider window.
+//! 4. `All` tries every extra transfer everywhere.
 //!
 //! The cost grows with the number of transfers that are open at a time, exponentially at worst.
 
@@ -46,7 +62,6 @@ pub(super) struct TimedOp {
     pub(super) invoked: u64,
     /// The event that completed the operation; `None` if its outcome is unknown.
     pub(super) completed: Option<u64>,
-    /// The operation itself. This is unrelated to the *kinds* of equal transfers.
     pub(super) kind: BankKind,
 }
 
@@ -83,8 +98,8 @@ impl Transfer {
 enum Strategy {
     /// All orders, including those that overdraw accounts.
     Overdrafts,
-    /// The likely orders that overdraw no account. Where the search is stuck, it tries all orders
-    /// within a window of at most this many events.
+    /// Some of the orders that overdraw no account. The number is the size of the widest window, in
+    /// events.
     Likely(u32),
     /// All orders that overdraw no account.
     All,
@@ -153,17 +168,17 @@ fn search_with(
     strategy: Strategy,
     may_run: &mut MayRun<'_>,
 ) -> BankResult {
-    let mut search = BankSearch::new(bank, initial, 0, strategy);
+    let mut search = BankSearch::new(bank, initial, LEAST_EFFORT, strategy);
     let mut progress = search.run(may_run);
-    if matches!(progress, BankStatus::Paused) && search.is_cut {
-        search = BankSearch::new(bank, initial, EFFORTS.len() - 1, strategy);
+    if matches!(progress, BankStatus::Stalled) && search.has_skipped {
+        search = BankSearch::new(bank, initial, FULL_EFFORT, strategy);
         progress = search.run(may_run);
     }
 
     match progress {
         BankStatus::Explained => BankResult::Order,
         BankStatus::Refuted => BankResult::None(search.stuck_at(may_run)),
-        BankStatus::Paused | BankStatus::Ended => BankResult::Ended,
+        BankStatus::Stalled | BankStatus::Ended => BankResult::Ended,
     }
 }
 
@@ -172,8 +187,8 @@ fn search_with(
 struct Effort {
     /// The maximum number of transfers of unknown outcome between two reads.
     unknown: usize,
-    /// The maximum number of sets that lead to a read.
-    ways: usize,
+    /// The maximum number of sets of transfers that lead to a read.
+    sets: usize,
     /// The maximum number of steps to find these sets.
     steps: u32,
 }
@@ -188,11 +203,15 @@ const EFFORTS: [Effort; 5] = [
     Effort::new(usize::MAX, usize::MAX, u32::MAX),
 ];
 
+/// The positions of the first and the last entry in [`EFFORTS`].
+const LEAST_EFFORT: usize = 0;
+const FULL_EFFORT: usize = EFFORTS.len() - 1;
+
 impl Effort {
-    const fn new(unknown: usize, ways: usize, steps: u32) -> Self {
+    const fn new(unknown: usize, sets: usize, steps: u32) -> Self {
         Effort {
             unknown,
-            ways,
+            sets,
             steps,
         }
     }
@@ -207,34 +226,38 @@ const IDLE_MAX: u32 = 1 << 17;
 /// The number of steps without progress after which `Strategy::Likely` widens its window.
 const LIKELY_IDLE_MAX: u32 = 1 << 12;
 
+/// The additional steps that `Strategy::Likely` gets inside its window, for each event of the
+/// widest window. It tries every open transfer there, so it needs more.
+const STEPS_PER_WINDOW_EVENT: u32 = 64;
+
 /// The initial size of the window of `Strategy::Likely`. The window grows fourfold while the search
 /// is stuck at the same event.
-const NEAR_EVENTS: u32 = 32;
+const FIRST_WINDOW: u32 = 32;
 
 /// The reason why one run of the search stopped.
 enum BankStatus {
     Explained,
     Refuted,
-    /// The search needs more effort, or another strategy.
-    Paused,
+    /// The search is stuck, and can neither raise its effort nor widen its window.
+    Stalled,
     /// The search reached a limit.
     Ended,
 }
 
-/// The invocations and completions in order, with the transfers grouped into kinds of equal ones.
+/// The invocations and completions in order, with the transfers grouped into classes of equal ones.
 struct BankEvents<'a> {
     operations: &'a [TimedOp],
     events: Vec<BankEvent>,
-    /// The distinct transfers, one for each kind.
-    kinds: Vec<Transfer>,
-    /// By operation, its position in `kinds`; [`NO_KIND`] for a read.
-    kind_of: Vec<usize>,
-    /// By kind, the invocations of the transfers of unknown outcome.
+    /// The distinct transfers, one for each class.
+    classes: Vec<Transfer>,
+    /// By operation, its position in `classes`; [`NO_CLASS`] for a read.
+    class_of: Vec<usize>,
+    /// By class, the invocations of the transfers of unknown outcome.
     unknown: Vec<Vec<u64>>,
 }
 
-/// The kind of a read.
-const NO_KIND: usize = usize::MAX;
+/// The class of a read.
+const NO_CLASS: usize = usize::MAX;
 
 /// The invocation of an operation, or its completion if `ends` is true.
 #[derive(Clone, Copy)]
@@ -249,22 +272,22 @@ impl<'a> BankEvents<'a> {
         let mut bank = BankEvents {
             operations,
             events: Vec::with_capacity(2 * operations.len()),
-            kinds: Vec::new(),
-            kind_of: Vec::with_capacity(operations.len()),
+            classes: Vec::new(),
+            class_of: Vec::with_capacity(operations.len()),
             unknown: Vec::new(),
         };
 
         let mut numbers: FxHashMap<Transfer, usize> = FxHashMap::default();
         for (number, operation) in (0..).zip(operations) {
-            let kind = match operation.kind {
-                BankKind::Read(_) => NO_KIND,
+            let class = match operation.kind {
+                BankKind::Read(_) => NO_CLASS,
                 BankKind::Transfer(transfer) => *numbers.entry(transfer).or_insert_with(|| {
-                    bank.kinds.push(transfer);
+                    bank.classes.push(transfer);
                     bank.unknown.push(Vec::new());
-                    bank.kinds.len() - 1
+                    bank.classes.len() - 1
                 }),
             };
-            bank.kind_of.push(kind);
+            bank.class_of.push(class);
 
             // Only operations that completed have events, because the others need no place.
             let event = |at, ends| BankEvent {
@@ -277,7 +300,7 @@ impl<'a> BankEvents<'a> {
                     let ends = [event(operation.invoked, false), event(completed, true)];
                     bank.events.extend(ends);
                 }
-                None if kind != NO_KIND => bank.unknown[kind].push(operation.invoked),
+                None if class != NO_CLASS => bank.unknown[class].push(operation.invoked),
                 None => {}
             }
         }
@@ -286,9 +309,9 @@ impl<'a> BankEvents<'a> {
         bank
     }
 
-    /// Returns the kind of a transfer; `None` for a read.
-    fn transfer_kind(&self, operation: u32) -> Option<usize> {
-        Some(self.kind_of[operation as usize]).filter(|&kind| kind != NO_KIND)
+    /// Returns the class of a transfer; `None` for a read.
+    fn transfer_class(&self, operation: u32) -> Option<usize> {
+        Some(self.class_of[operation as usize]).filter(|&class| class != NO_CLASS)
     }
 
     /// Returns the balances that a read returned; `None` for a transfer.
@@ -338,7 +361,7 @@ enum NextChoices {
     Known,
     /// Moves with at least one transfer of unknown outcome.
     Unknown,
-    /// Single transfers, which bring money for others.
+    /// The extra moves that avoid overdrafts: transfers that no read asks for yet.
     Single,
     Nothing,
 }
@@ -353,8 +376,8 @@ enum Listing {
     Ended,
 }
 
-/// A step of the search: some transfers, by kind, and optionally the read that returns the balances
-/// after them.
+/// A step of the search: some transfers, by class, and optionally the read that returns the
+/// balances after them.
 struct BankMove {
     transfers: Vec<usize>,
     read: Option<u32>,
@@ -389,22 +412,22 @@ struct BankSearch<'a> {
     /// The number of steps since an order last got further than all others.
     idle: u32,
     /// True if a limit of the effort left moves out.
-    is_cut: bool,
+    has_skipped: bool,
     used_sets: UsedSets,
-    seen: FxHashSet<BankState>,
+    visited: FxHashSet<BankState>,
     frames: Vec<BankFrame>,
-    /// The bytes that the states in `seen` have on the heap.
-    seen_heap: usize,
+    /// The bytes that the states in `visited` have on the heap.
+    visited_heap: usize,
     /// The bytes that the frames have on the heap.
     frames_heap: usize,
     /// The state of the order that got furthest.
     furthest: BankState,
     furthest_balances: Vec<Money>,
-    /// The kinds of transfers that lacked money since the search last got further. They may have to
-    /// come earlier.
-    late: Vec<usize>,
+    /// The classes of transfers that lacked money since the search last got further. They may have
+    /// to come earlier, while their account still had it.
+    unfunded: Vec<usize>,
     /// The window of events in which all open transfers are tried.
-    near: Range<u32>,
+    window: Range<u32>,
 }
 
 impl<'a> BankSearch<'a> {
@@ -418,18 +441,18 @@ impl<'a> BankSearch<'a> {
             bank,
             efforts: vec![effort; bank.events.len() / REGION as usize + 1],
             idle: 0,
-            is_cut: false,
-            used_sets: UsedSets::new(bank.kinds.len()),
-            seen: FxHashSet::default(),
+            has_skipped: false,
+            used_sets: UsedSets::new(bank.classes.len()),
+            visited: FxHashSet::default(),
             frames: Vec::new(),
-            seen_heap: 0,
+            visited_heap: 0,
             frames_heap: 0,
             initial,
             strategy,
             furthest: BankState::START,
             furthest_balances: initial.to_vec(),
-            late: Vec::new(),
-            near: 0..0,
+            unfunded: Vec::new(),
+            window: 0..0,
         };
         search.begin();
         search
@@ -450,14 +473,19 @@ impl<'a> BankSearch<'a> {
             }
 
             self.idle += 1;
-            // When progress stalls, widen the window or raise the effort. Pause if neither is
-            // possible.
-            let is_over = match self.strategy {
-                Strategy::Likely(most) => self.is_unlikely(most) && !self.widen_window(most),
-                _ => false,
-            };
-            if is_over || self.is_stuck() && !self.try_harder() {
-                return BankStatus::Paused;
+            if let Strategy::Likely(widest) = self.strategy
+                && self.has_stalled(widest)
+            {
+                let was_widened = self.widen_window(widest);
+                if !was_widened {
+                    return BankStatus::Stalled;
+                }
+            }
+            if self.needs_more_effort() {
+                let was_raised = self.raise_effort();
+                if !was_raised {
+                    return BankStatus::Stalled;
+                }
             }
 
             let Some(frame) = self.frames.last_mut() else {
@@ -480,23 +508,24 @@ impl<'a> BankSearch<'a> {
         }
     }
 
-    /// Returns true if the search probably needs more effort to get further.
-    fn is_stuck(&self) -> bool {
-        let is_all = self.efforts.iter().all(|&it| it + 1 == EFFORTS.len());
+    /// Returns true if the search probably needs more effort to get further: it has made no
+    /// progress for long, or has backtracked by more than a region.
+    fn needs_more_effort(&self) -> bool {
+        let has_full_effort = self.efforts.iter().all(|&it| it == FULL_EFFORT);
         let furthest = self.furthest.at;
         let here = self.frames.last().map(|frame| frame.state.at);
         let is_far_behind = here.is_none_or(|here| here + REGION < furthest);
         // More effort only helps if a limit left moves out.
-        self.is_cut && !is_all && (self.idle > IDLE_MAX || is_far_behind)
+        self.has_skipped && !has_full_effort && (self.idle > IDLE_MAX || is_far_behind)
     }
 
-    /// Raises the effort around the furthest event. Returns false if only the last effort is left.
-    fn try_harder(&mut self) -> bool {
+    /// Raises the effort around the furthest event. Returns false if only the full effort is left.
+    fn raise_effort(&mut self) -> bool {
         let region = self.furthest.at / REGION;
         let first = region.saturating_sub(1);
         let efforts = &mut self.efforts[first as usize..=region as usize];
-        // The last effort is for a fresh search, which `search_with` starts.
-        if efforts.iter().any(|&it| it + 2 >= EFFORTS.len()) {
+        // The full effort is for a fresh search, which `search_with` starts.
+        if efforts.iter().any(|&it| it + 1 >= FULL_EFFORT) {
             return false;
         }
         efforts.iter_mut().for_each(|effort| *effort += 1);
@@ -504,32 +533,35 @@ impl<'a> BankSearch<'a> {
         true
     }
 
-    /// Returns true if the search has made no progress for too long.
-    fn is_unlikely(&self, most: u32) -> bool {
-        let is_near = self.near.contains(&self.furthest.at);
-        // Within the window, the search tries every open transfer, so it gets more steps, in
-        // proportion to the widest window.
-        let extra = if is_near { 64 * most } else { 0 };
+    /// Returns true if `Strategy::Likely` has run out of moves, or has made no progress for too
+    /// long.
+    fn has_stalled(&self, widest: u32) -> bool {
+        let is_in_window = self.window.contains(&self.furthest.at);
+        let extra = if is_in_window {
+            STEPS_PER_WINDOW_EVENT * widest
+        } else {
+            0
+        };
         self.frames.is_empty() || self.idle > LIKELY_IDLE_MAX + extra
     }
 
     /// Tries all open transfers in a wider window before the furthest event. Returns false if the
-    /// window cannot grow, or would have more than `most` events.
-    fn widen_window(&mut self, most: u32) -> bool {
+    /// window cannot grow, or would have more than `widest` events.
+    fn widen_window(&mut self, widest: u32) -> bool {
         let at = self.furthest.at;
-        let is_same_event = self.near.end == at + 1;
-        if is_same_event && self.near.start == 0 {
+        let is_same_event = self.window.end == at + 1;
+        if is_same_event && self.window.start == 0 {
             return false;
         }
 
         let events = if is_same_event {
-            4 * self.near.len() as u32
+            4 * self.window.len() as u32
         } else {
-            NEAR_EVENTS
+            FIRST_WINDOW
         };
-        self.near = at.saturating_sub(events)..at + 1;
-        self.backtrack(self.near.start);
-        events <= most
+        self.window = at.saturating_sub(events)..at + 1;
+        self.backtrack(self.window.start);
+        events <= widest
     }
 
     /// Restarts from the last frame at or before an event.
@@ -541,8 +573,8 @@ impl<'a> BankSearch<'a> {
             self.pop_frame();
         }
         // With a higher effort or a wider window, visited states may have new moves.
-        self.seen.clear();
-        self.seen_heap = 0;
+        self.visited.clear();
+        self.visited_heap = 0;
         self.idle = 0;
         match self.frames.last_mut() {
             Some(frame) => {
@@ -554,8 +586,8 @@ impl<'a> BankSearch<'a> {
     }
 
     fn bytes(&self) -> usize {
-        heap_size::table::<BankState>(self.seen.capacity(), self.seen.len())
-            + self.seen_heap
+        heap_size::table::<BankState>(self.visited.capacity(), self.visited.len())
+            + self.visited_heap
             + heap_size::list(&self.frames)
             + self.frames_heap
             + self.used_sets.bytes()
@@ -567,19 +599,19 @@ impl<'a> BankSearch<'a> {
 
     /// Applies a move to a copy of a frame's state, and enters the result.
     fn apply_move(&mut self, mut state: BankState, mut balances: Vec<Money>, choice: &BankMove) {
-        for &kind in &choice.transfers {
-            self.bank.kinds[kind].apply(&mut balances, 1);
+        for &class in &choice.transfers {
+            self.bank.classes[class].apply(&mut balances, 1);
             let completes = |&place: &usize| {
                 let operation = state.waiting[place];
                 self.bank.operations[operation as usize].completed
             };
-            // Use the waiting transfer of this kind that completes first. If none waits, use one of
-            // unknown outcome.
+            // Use the waiting transfer of this class that completes first. If none waits, use one
+            // of unknown outcome.
             let equal = (0..state.waiting.len())
-                .filter(|&place| self.bank.kind_of[state.waiting[place] as usize] == kind);
+                .filter(|&place| self.bank.class_of[state.waiting[place] as usize] == class);
             match equal.min_by_key(completes) {
                 Some(place) => drop(state.waiting.remove(place)),
-                None => state.used = self.used_sets.add(state.used, kind as u32),
+                None => state.used = self.used_sets.add(state.used, class as u32),
             }
         }
         state.waiting.retain(|&it| Some(it) != choice.read);
@@ -608,11 +640,11 @@ impl<'a> BankSearch<'a> {
             self.furthest = state.clone();
             self.furthest_balances = balances.clone();
             self.idle = 0;
-            self.late.clear();
+            self.unfunded.clear();
         }
 
-        if self.seen.insert(state.clone()) {
-            self.seen_heap += heap_size::allocated(size_of_val(&state.waiting[..]));
+        if self.visited.insert(state.clone()) {
+            self.visited_heap += heap_size::allocated(size_of_val(&state.waiting[..]));
             let mut frame = BankFrame {
                 state,
                 balances,
@@ -669,16 +701,25 @@ impl<'a> BankSearch<'a> {
         may_run: &mut MayRun<'_>,
     ) -> Listing {
         let due = self.bank.events[frame.state.at as usize].operation;
-        let due_kind = self.bank.transfer_kind(due);
-        // `due` is the operation that completes at this event. If it is a transfer, its kind is
-        // left out of the supply: a later move can place a read that sees it.
-        let supply = Available::new(self.bank, &frame.state, &self.used_sets, due_kind, outcomes);
+        let due_class = self.bank.transfer_class(due);
+        // `due` is the operation that completes at this event. If it is a transfer, list only the
+        // reads that come before it, and so leave its class out of the available transfers. That
+        // loses no order. If the next read includes the transfer, the move below places the
+        // transfer by itself, and the read can follow in a later move.
+        let available = Available::new(
+            self.bank,
+            &frame.state,
+            &self.used_sets,
+            due_class,
+            outcomes,
+        );
         let effort = match outcomes {
+            // The effort limits only the sets with unknown outcomes.
             Outcomes::Known => None,
-            Outcomes::Any if !supply.has_unknown() => return Listing::Listed,
+            Outcomes::Any if !available.has_unknown() => return Listing::Listed,
             Outcomes::Any => Some(EFFORTS[self.efforts[(frame.state.at / REGION) as usize]]),
         };
-        let Some(mut moves) = self.moves_to_reads(frame, &supply, effort, bytes, may_run) else {
+        let Some(mut moves) = self.moves_to_reads(frame, &available, effort, bytes, may_run) else {
             return Listing::Ended;
         };
 
@@ -686,8 +727,8 @@ impl<'a> BankSearch<'a> {
         // the read that ends now.
         moves.sort_by_key(|choice| Reverse((choice.transfers.len(), choice.read != Some(due))));
         // As a last resort, place only the transfer that ends now.
-        if let (Some(kind), Outcomes::Known) = (due_kind, outcomes) {
-            moves.insert(0, BankMove::new(vec![kind], None));
+        if let (Some(class), Outcomes::Known) = (due_class, outcomes) {
+            moves.insert(0, BankMove::new(vec![class], None));
         }
         if self.strategy != Strategy::Overdrafts {
             self.retain_covered(&mut moves, &frame.balances);
@@ -704,7 +745,7 @@ impl<'a> BankSearch<'a> {
     fn moves_to_reads(
         &mut self,
         frame: &BankFrame,
-        supply: &Available,
+        available: &Available,
         effort: Option<Effort>,
         mut bytes: usize,
         may_run: &mut MayRun<'_>,
@@ -721,7 +762,7 @@ impl<'a> BankSearch<'a> {
             // The read that completes first is the likeliest to be next.
             let completes = |read: &u32| self.bank.operations[*read as usize].completed;
             reads = Vec::from_iter(reads.into_iter().min_by_key(completes));
-            self.is_cut = true;
+            self.has_skipped = true;
         }
 
         let mut moves = Vec::new();
@@ -729,36 +770,37 @@ impl<'a> BankSearch<'a> {
             let Some(found) = self.bank.balances_read(read) else {
                 continue;
             };
-            let mut ways = SubsetSearch::new(self.bank, supply, effort);
-            ways.find(difference(found, &frame.balances), &mut |more| {
+            let mut subsets = SubsetSearch::new(self.bank, available, effort);
+            subsets.find(difference(found, &frame.balances), &mut |more| {
                 may_run(bytes + more)
             });
-            if ways.is_ended {
+            if subsets.is_ended {
                 return None;
             }
 
-            self.is_cut |= ways.is_cut;
+            self.has_skipped |= subsets.has_skipped;
             // A step of the subset search is much cheaper than a step of this search, so it counts
             // for 1/64.
-            self.idle += ways.steps >> 6;
-            bytes += ways.bytes();
-            let found = ways.found.into_iter();
+            self.idle += subsets.steps >> 6;
+            bytes += subsets.bytes();
+            let found = subsets.found.into_iter();
             moves.extend(found.map(|transfers| BankMove::new(transfers, Some(read))));
         }
         Some(moves)
     }
 
-    /// Keeps the moves that overdraw no account, and notes the transfers that lacked money.
+    /// Keeps the moves whose transfers are all *covered*, which means that they overdraw no
+    /// account. Notes the transfers that lacked money.
     fn retain_covered(&mut self, moves: &mut Vec<BankMove>, balances: &[Money]) {
-        let kinds = &self.bank.kinds;
+        let classes = &self.bank.classes;
         moves.retain_mut(|choice| {
             // The 0 starts the count of steps that `order_covered` limits.
-            if order_covered(kinds, balances, &mut choice.transfers, &mut 0) {
+            if order_covered(classes, balances, &mut choice.transfers, &mut 0) {
                 return true;
             }
-            for &kind in &choice.transfers {
-                if !kinds[kind].is_covered(balances) && !self.late.contains(&kind) {
-                    self.late.push(kind);
+            for &class in &choice.transfers {
+                if !classes[class].is_covered(balances) && !self.unfunded.contains(&class) {
+                    self.unfunded.push(class);
                 }
             }
             false
@@ -768,33 +810,33 @@ impl<'a> BankSearch<'a> {
     /// Returns the moves of a single transfer that no read asks for: transfers that pay for the one
     /// which ends now, transfers that lack money later, and any others that the strategy tries.
     fn single_moves(&self, frame: &BankFrame) -> Vec<BankMove> {
-        let kinds = &self.bank.kinds;
+        let classes = &self.bank.classes;
         let due = self.bank.events[frame.state.at as usize].operation;
-        let due = self.bank.transfer_kind(due).map(|kind| kinds[kind]);
+        let due = self.bank.transfer_class(due).map(|class| classes[class]);
         let unpaid = due.filter(|due| !due.is_covered(&frame.balances));
-        let is_near = self.near.contains(&frame.state.at);
+        let is_in_window = self.window.contains(&frame.state.at);
 
-        let supply = Available::new(
+        let available = Available::new(
             self.bank,
             &frame.state,
             &self.used_sets,
             None,
             Outcomes::Any,
         );
-        let mut single = supply.kinds;
-        single.retain(|&Supply { kind, open, .. }| {
-            let pays = unpaid.is_some_and(|unpaid| unpaid.from == kinds[kind].to);
-            // `open` counts the waiting transfers of this kind that will succeed.
-            let is_tried = self.strategy == Strategy::All || is_near && open > 0;
-            let may_help = pays || is_tried || self.late.contains(&kind);
-            may_help && kinds[kind].is_covered(&frame.balances)
+        let mut single = available.classes;
+        single.retain(|&Supply { class, open, .. }| {
+            let pays = unpaid.is_some_and(|unpaid| unpaid.from == classes[class].to);
+            // `open` counts the waiting transfers of this class that will succeed.
+            let is_tried = self.strategy == Strategy::All || (is_in_window && open > 0);
+            let may_help = pays || is_tried || self.unfunded.contains(&class);
+            may_help && classes[class].is_covered(&frame.balances)
         });
 
         // The last choice is tried first: a transfer that is known to have taken effect.
         single.sort_by_key(|supply| supply.open > 0);
         single
             .iter()
-            .map(|supply| BankMove::new(vec![supply.kind], None))
+            .map(|supply| BankMove::new(vec![supply.class], None))
             .collect()
     }
 
@@ -802,10 +844,10 @@ impl<'a> BankSearch<'a> {
     /// balances stay as the reads found them. This helps a transfer that lacks money later, but may
     /// have it now.
     fn add_cancelling_moves(&self, frame: &mut BankFrame, may_run: &mut MayRun<'_>) {
-        let kinds = &self.bank.kinds;
+        let classes = &self.bank.classes;
         for &operation in &frame.state.waiting {
-            let kind = self.bank.kind_of[operation as usize];
-            if !self.late.contains(&kind) {
+            let class = self.bank.class_of[operation as usize];
+            if !self.unfunded.contains(&class) {
                 continue;
             }
 
@@ -813,17 +855,17 @@ impl<'a> BankSearch<'a> {
                 self.bank,
                 &frame.state,
                 &self.used_sets,
-                Some(kind),
+                Some(class),
                 Outcomes::Known,
             );
             let mut wanted = vec![0; frame.balances.len()];
-            kinds[kind].apply(&mut wanted, -1);
-            let mut ways = SubsetSearch::new(self.bank, &others, None);
-            ways.find(wanted, may_run);
+            classes[class].apply(&mut wanted, -1);
+            let mut subsets = SubsetSearch::new(self.bank, &others, None);
+            subsets.find(wanted, may_run);
 
-            for mut transfers in ways.found {
-                transfers.push(kind);
-                if order_covered(kinds, &frame.balances, &mut transfers, &mut 0) {
+            for mut transfers in subsets.found {
+                transfers.push(class);
+                if order_covered(classes, &frame.balances, &mut transfers, &mut 0) {
                     frame.choices.push(BankMove::new(transfers, None));
                 }
             }
@@ -850,10 +892,10 @@ impl<'a> BankSearch<'a> {
         let began = self.bank.operations[read as usize].invoked;
         let had_completed = |place: &usize| {
             let completed = self.bank.operations[*place].completed;
-            self.bank.kind_of[*place] != NO_KIND && completed.is_some_and(|at| at < began)
+            self.bank.class_of[*place] != NO_CLASS && completed.is_some_and(|at| at < began)
         };
 
-        let supply = Available::new(
+        let available = Available::new(
             self.bank,
             &self.furthest,
             &self.used_sets,
@@ -865,10 +907,10 @@ impl<'a> BankSearch<'a> {
         earlier.find(|&place| {
             // Undo this transfer, and see whether the open transfers then explain the read.
             let mut wanted = difference(found, &self.furthest_balances);
-            self.bank.kinds[self.bank.kind_of[place]].apply(&mut wanted, 1);
-            let mut ways = SubsetSearch::new(self.bank, &supply, None);
-            ways.find(wanted, &mut |more| may_run(bytes + more));
-            !ways.found.is_empty()
+            self.bank.classes[self.bank.class_of[place]].apply(&mut wanted, 1);
+            let mut subsets = SubsetSearch::new(self.bank, &available, None);
+            subsets.find(wanted, &mut |more| may_run(bytes + more));
+            !subsets.found.is_empty()
         })
     }
 }
@@ -876,20 +918,20 @@ impl<'a> BankSearch<'a> {
 /// Reorders `transfers` so that no account is overdrawn. Returns false if it finds no such order
 /// within `STEPS_MAX` steps.
 fn order_covered(
-    kinds: &[Transfer],
+    classes: &[Transfer],
     balances: &[Money],
     transfers: &mut [usize],
     steps: &mut u32,
 ) -> bool {
     const STEPS_MAX: u32 = 1000;
     for place in 0..transfers.len() {
-        let transfer = kinds[transfers[place]];
+        let transfer = classes[transfers[place]];
         *steps += 1;
         if transfer.is_covered(balances) && *steps < STEPS_MAX {
             let mut left = balances.to_vec();
             transfer.apply(&mut left, 1);
             transfers.swap(0, place);
-            if order_covered(kinds, &left, &mut transfers[1..], steps) {
+            if order_covered(classes, &left, &mut transfers[1..], steps) {
                 return true;
             }
             transfers.swap(0, place);

@@ -10,9 +10,12 @@
 //!
 //! A *polygraph* is the dependency graph, with the reads and writes that an order must also
 //! explain. For levels with snapshots, it is *split*: each transaction is two vertices, a half that
-//! reads and a later half that writes. A write's `since` is the vertex from which no other
-//! transaction may write its key. That is the reading half under snapshot isolation, and otherwise
-//! the write's own vertex.
+//! reads and a later half that writes.
+//!
+//! Under snapshot isolation, two transactions that write the same key must not overlap. So a write
+//! occupies its key for an interval, from its transaction's reading half (`since`) to its writing
+//! half (`txn`). At other levels, `since` equals `txn`. The `place` of a read or a write is its
+//! index among all reads and writes of the history.
 
 use std::collections::VecDeque;
 
@@ -41,16 +44,17 @@ pub(super) fn evidence(
     if poly.is_split() {
         vertices = snapshot_split::both_halves(&vertices);
     }
-    let few = poly.restrict_to(&vertices);
+    let restricted = poly.restrict_to(&vertices);
     let halves = if poly.is_split() { 2 } else { 1 };
 
     // If the time ran out before the set was minimal, it may be far too large to go on.
-    let cycle = if few.graph.vertices() <= VERTICES_MAX {
-        CycleFinder::new(all, &few).cycle()
+    let cycle = if restricted.graph.vertices() <= VERTICES_MAX {
+        CycleFinder::new(all, &restricted).cycle()
     } else {
         None
     };
-    let unordered = || Evidence::without_order((0..few.graph.transactions / halves).collect());
+    let unordered =
+        || Evidence::without_order((0..restricted.graph.transactions / halves).collect());
     let mut evidence = cycle.unwrap_or_else(unordered);
 
     // Translate the numbers of the restricted polygraph back to those of the history.
@@ -62,21 +66,25 @@ pub(super) fn evidence(
 
 /// Removes the vertices that the refutation does not need, in ever smaller chunks (delta debugging,
 /// Zeller & Hildebrandt 2002), until a limit is reached.
-fn minimize(poly: &Polygraph, mut left: Vec<u32>, may_run: &mut MayRun<'_>) -> Vec<u32> {
-    let mut size = left.len().div_ceil(2);
+fn minimize(poly: &Polygraph, mut remaining: Vec<u32>, may_run: &mut MayRun<'_>) -> Vec<u32> {
+    let mut size = remaining.len().div_ceil(2);
     loop {
         let mut begin = 0;
-        while begin < left.len() {
-            let end = left.len().min(begin + size);
-            let without: Vec<u32> = left[..begin].iter().chain(&left[end..]).copied().collect();
+        while begin < remaining.len() {
+            let end = remaining.len().min(begin + size);
+            let without: Vec<u32> = remaining[..begin]
+                .iter()
+                .chain(&remaining[end..])
+                .copied()
+                .collect();
             match poly.restrict_to(&without).solve(may_run) {
-                PolyResult::Refuted(_) => left = without,
-                PolyResult::Unknown => return left,
+                PolyResult::Refuted(_) => remaining = without,
+                PolyResult::Unknown => return remaining,
                 PolyResult::Order(_) => begin = end,
             }
         }
         if size == 1 {
-            return left;
+            return remaining;
         }
         size = size.div_ceil(2);
     }
@@ -86,27 +94,27 @@ impl Polygraph {
     /// Returns the polygraph of only these vertices, which must be sorted. A read is left out if
     /// any of its writers is.
     fn restrict_to(&self, vertices: &[u32]) -> Polygraph {
-        let place = |vertex: u32| vertices.binary_search(&vertex).ok().map(|it| it as u32);
+        let new_index = |vertex: u32| vertices.binary_search(&vertex).ok().map(|it| it as u32);
         let mut edges = Vec::new();
         for (from, &vertex) in (0..).zip(vertices) {
             for at in self.graph.edges_from(vertex) {
                 let edge = self.graph.edges[at as usize];
-                edges.extend(place(edge.to).map(|to| Edge { from, to, ..edge }));
+                edges.extend(new_index(edge.to).map(|to| Edge { from, to, ..edge }));
             }
         }
         let transactions = vertices.partition_point(|&it| self.graph.is_transaction(it));
 
         let reads = self.reads.iter().filter_map(|read| {
-            let writers = read.writers.iter().map(|&writer| place(writer));
+            let writers = read.writers.iter().map(|&writer| new_index(writer));
             Some(PolyRead {
-                txn: place(read.txn)?,
+                txn: new_index(read.txn)?,
                 writers: writers.collect::<Option<_>>()?,
                 ..*read
             })
         });
         let writes = self.writes.iter().filter_map(|write| {
-            let txn = place(write.txn)?;
-            let since = place(write.since).unwrap_or(txn);
+            let txn = new_index(write.txn)?;
+            let since = new_index(write.since).unwrap_or(txn);
             Some(PolyWrite {
                 txn,
                 since,
@@ -138,7 +146,7 @@ struct Derivation {
     read: Option<Edge>,
     /// The path that implies the edge: from one write to the other, or from the other write to the
     /// read.
-    way: Vec<Edge>,
+    path: Vec<Edge>,
 }
 
 impl<'a> CycleFinder<'a> {
@@ -172,8 +180,8 @@ impl<'a> CycleFinder<'a> {
                 let Some(seen) = of_key.clone().find(|it| it.txn == *seen) else {
                     continue;
                 };
-                // Skip the write that was read, and any write whose `since` is the reader: that is
-                // the reader's own.
+                // Skip the write that was read. Also skip a write whose interval begins at the
+                // reader, because it belongs to the reader's own transaction.
                 for other in of_key.filter(|it| it.since != read.txn && it.txn != seen.txn) {
                     if let Some(closed) = self.infer(read, seen, other) {
                         return Some(closed);
@@ -189,25 +197,33 @@ impl<'a> CycleFinder<'a> {
     /// Adds the edges that follow from a read, the write that it saw and another write. Returns the
     /// evidence if they close a cycle.
     fn infer(&mut self, read: &PolyRead, seen: &PolyWrite, other: &PolyWrite) -> Option<Evidence> {
+        // The end of an edge is a vertex, with the read or write that causes the edge.
         let reader = (read.txn, read.place);
-        // An earlier writer must be done by `since`, so that is where its edge ends.
-        let overwrites = (seen.since, seen.place);
-        let (seen, other) = ((seen.txn, seen.place), (other.txn, other.place));
-        // If `seen` precedes `other`, so does the reader. If `other` precedes the reader, it also
-        // precedes `seen`.
+        let seen_write = (seen.txn, seen.place);
+        let other_write = (other.txn, other.place);
+        // An earlier writer must be done when the interval of `seen` begins.
+        let start_of_seen = (seen.since, seen.place);
+
+        // Each rule has the ends of a path, and the edge that this path implies. If `seen` precedes
+        // `other`, so does the reader. If `other` precedes the reader, it also precedes `seen`.
         for (from, to, new) in [
-            (seen.0, other.0, Edge::new(RW, reader, other)),
-            (other.0, reader.0, Edge::new(WW, other, overwrites)),
+            (seen.txn, other.txn, Edge::new(RW, reader, other_write)),
+            (
+                other.txn,
+                read.txn,
+                Edge::new(WW, other_write, start_of_seen),
+            ),
         ] {
-            if self.add_implied((from, to), new, Some(Edge::new(WR, seen, reader))) {
+            if self.add_implied((from, to), new, Some(Edge::new(WR, seen_write, reader))) {
                 return self.explain_cycle();
             }
         }
         None
     }
 
-    /// Orders the writers of a key that can only avoid an overlap one way round. Returns true if
-    /// that closes a cycle.
+    /// Adds the edges that keep the writers of a key from overlapping. If one began before another
+    /// committed, it cannot come second, so it must have committed before the other began. Returns
+    /// true if that closes a cycle.
     fn order_writers(&mut self) -> bool {
         let writes = &self.poly.writes;
         writes.iter().any(|one| {
@@ -226,12 +242,12 @@ impl<'a> CycleFinder<'a> {
         if self.graph.edges_from(new.from).any(|(_, to)| to == new.to) {
             return false;
         }
-        let Some(way) = self.shortest_path(from, to) else {
+        let Some(path) = self.shortest_path(from, to) else {
             return false;
         };
         let closes = self.shortest_path(new.to, new.from).is_some();
         self.graph.add(new.from, new.to, new);
-        self.causes.push(Derivation { read, way });
+        self.causes.push(Derivation { read, path });
         closes
     }
 
@@ -249,8 +265,9 @@ impl<'a> CycleFinder<'a> {
     /// Explains the cycle in words, followed by the reasons for its inferred edges.
     fn explain_cycle(&self) -> Option<Evidence> {
         let halves = if self.poly.is_split() { 2 } else { 1 };
-        // A witness shows whole transactions.
-        let whole = |edge: &Edge| {
+        // 1. A witness shows whole transactions, so join their halves, and find the cycle in that
+        //    graph. The edge between the halves of one transaction disappears.
+        let join = |edge: &Edge| {
             if self.poly.is_split() {
                 snapshot_split::join_halves(edge)
             } else {
@@ -258,33 +275,37 @@ impl<'a> CycleFinder<'a> {
             }
         };
         let edges = self.graph.edges.iter().map(|edge| &edge.label);
-        let given = self.poly.graph.edges.len();
-        let causes = edges.clone().skip(given).map(whole).zip(&self.causes);
         let (txns, vertices) = (self.poly.graph.transactions, self.poly.graph.vertices());
-        let joined = edges.clone().filter_map(whole).collect();
+        let joined = edges.clone().filter_map(join).collect();
         let graph = TxnGraph::new(txns / halves, vertices / halves, joined);
         let CycleResult::Cycle(cycle) = cycles::find(&graph, self.poly.level) else {
             return None;
         };
-
-        // The path that justifies an edge may itself have inferred edges.
         let mut evidence = explain::evidence(self.all, &graph, &cycle);
-        let mut left: VecDeque<Edge> = cycle.iter().map(|&at| graph.edges[at as usize]).collect();
+
+        // The inferred edges follow the polygraph's own, in the order of `causes`.
+        let original_count = self.poly.graph.edges.len();
+        let inferred = edges.skip(original_count).map(join).zip(&self.causes);
+
+        // 2. Justify each inferred edge of the cycle by its read and its path. That path may itself
+        //    have inferred edges, which then join the queue.
+        let mut unexplained: VecDeque<Edge> =
+            cycle.iter().map(|&at| graph.edges[at as usize]).collect();
         let ends = |edge: Edge| (edge.from, edge.to, edge.kind);
         let mut done = Vec::new();
-        while let Some(edge) = left.pop_front().map(ends) {
-            let cause = causes.clone().find(|(it, _)| it.map(ends) == Some(edge));
+        while let Some(edge) = unexplained.pop_front().map(ends) {
+            let cause = inferred.clone().find(|(it, _)| it.map(ends) == Some(edge));
             let Some((_, cause)) = cause else { continue };
             if done.contains(&edge) {
                 continue;
             }
             done.push(edge);
 
-            let read = cause.read.as_ref().and_then(whole);
-            let way: Vec<Edge> = cause.way.iter().filter_map(whole).collect();
+            let read = cause.read.as_ref().and_then(join);
+            let path: Vec<Edge> = cause.path.iter().filter_map(join).collect();
             evidence.add_path(self.all, &graph, read.as_slice());
-            evidence.add_path(self.all, &graph, &way);
-            left.extend(way);
+            evidence.add_path(self.all, &graph, &path);
+            unexplained.extend(path);
         }
         Some(evidence)
     }

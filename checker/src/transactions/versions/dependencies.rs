@@ -1,11 +1,5 @@
 //! Derives the edges of the dependency graph from the versions of each key.
 //!
-//! A *junction* is a vertex that is no transaction, and only bundles edges. An `ON` edge leaves a
-//! junction, and continues the edge that entered it. An edge ends at a transaction and one of its
-//! reads or writes, or at `NOWHERE` if none causes it. A read is *sound* if its version is known,
-//! and is one that it could have returned. `keeps_to` says whether the order must also follow
-//! sessions or real time.
-//!
 //! For example, T1 appends 1 to a list, T2 appends 2, T3 reads `[1]`, and T4 reads `[1, 2]`:
 //!
 //! ```text
@@ -13,6 +7,20 @@
 //! T1 --wr--> T3    T3 read the version of T1, and T4 read the version of T2
 //! T3 --rw--> T2    T3 missed the next version
 //! ```
+//!
+//! If several writes follow a version in an unknown order, each of its n readers precedes each of
+//! the m writers. A *junction*, a vertex that is no transaction, turns these n × m edges into n +
+//! m. An `ON` edge continues the edge that entered the junction:
+//!
+//! ```text
+//! reader --rw--\            /--on--> writer
+//!               junction ---
+//! reader --rw--/            \--on--> writer
+//! ```
+//!
+//! Each end of an edge is a `TxnOp`: a transaction, and the `place` (index) of the read or write
+//! that causes the edge, or `NOWHERE`. Only *sound* reads give edges: those whose version is known
+//! and possible.
 
 use super::{INITIAL, KeyRead, TxnOp, VersionIndex};
 use crate::sort::sort_by_u64;
@@ -34,7 +42,10 @@ impl VersionIndex<'_> {
     }
 
     /// Adds all edges, and guesses that versions of unknown order follow real time, as they do in
-    /// most stores. No read may be ambiguous.
+    /// most stores. If this graph has no forbidden cycle, the level holds, and no search is needed.
+    ///
+    /// The version of every read must be known, which may not be the case if a value was written
+    /// twice.
     pub(in super::super) fn relate_guessed(&self, level: Level, sink: &mut EdgeSink) {
         self.relate_all(level.keeps_to, sink);
         let keys = 0..self.all.keys.len() as u32;
@@ -67,13 +78,17 @@ impl VersionIndex<'_> {
         }
 
         // Each read of a register missed the version that is guessed to be next.
-        let mut places: Vec<(u32, usize)> = writers.iter().map(|op| op.0).zip(0..).collect();
-        places.sort_unstable();
+        // `ranks` maps each writing transaction to its index in `writers`.
+        let mut ranks: Vec<(u32, usize)> = writers.iter().map(txn_of).zip(0..).collect();
+        ranks.sort_unstable();
         let reads = self.reads[self.reads_of(key)].iter();
         for read in reads.filter(|read| read.is_sound && read.version != INITIAL) {
             let writer = self.writes[read.version as usize].txn;
-            let place = places.binary_search_by_key(&writer, |place| place.0);
-            let next = place.ok().and_then(|at| writers.get(places[at].1 + 1));
+            let entry = ranks.binary_search_by_key(&writer, |&(txn, _)| txn);
+            let next = entry.ok().and_then(|at| {
+                let (_, rank) = ranks[at];
+                writers.get(rank + 1)
+            });
             if let Some(&next) = next {
                 sink.add(RW, (read.txn, read.place), next);
             }
@@ -97,13 +112,14 @@ impl VersionIndex<'_> {
         }
     }
 
+    /// Adds an edge of session order (`SO`) from each transaction to its client's next.
     fn relate_sessions(&self, sink: &mut EdgeSink) {
         let mut last = vec![None; self.all.clients.len()];
         let txns = (0..).zip(&self.all.txns);
         for (number, txn) in txns.filter(|(number, _)| self.took_effect[*number as usize]) {
-            let place = (number, NOWHERE);
-            if let Some(before) = last[txn.process as usize].replace(place) {
-                sink.add(SO, before, place);
+            let current = (number, NOWHERE);
+            if let Some(before) = last[txn.process as usize].replace(current) {
+                sink.add(SO, before, current);
             }
         }
     }
@@ -156,7 +172,7 @@ impl VersionIndex<'_> {
             let updating = same.iter().filter(|read| read.updates);
             let writers = updating.filter_map(|read| self.final_write(key, read.txn));
             let mut writers: Vec<TxnOp> = writers.map(|write| self.write_op(write)).collect();
-            writers.dedup_by_key(|op| op.0);
+            writers.dedup_by_key(|&mut (txn, _)| txn);
             // If exactly one reader of the version also wrote the key, its write is a known
             // successor.
             if let [writer] = writers[..] {
@@ -171,92 +187,105 @@ impl VersionIndex<'_> {
     }
 
     /// Adds an edge, if both transactions took effect.
-    fn add_edge(&self, sink: &mut EdgeSink, kind: EdgeMask, front: TxnOp, back: TxnOp) {
-        if self.took_effect[front.0 as usize] && self.took_effect[back.0 as usize] {
-            sink.add(kind, front, back);
+    fn add_edge(&self, sink: &mut EdgeSink, kind: EdgeMask, source: TxnOp, target: TxnOp) {
+        if self.has_effect(&source) && self.has_effect(&target) {
+            sink.add(kind, source, target);
         }
     }
 
-    /// Puts the writer and the readers of a version before the writers of all `later` ones.
-    fn precede(&self, sink: &mut EdgeSink, wrote: Option<TxnOp>, read: &[TxnOp], later: &[TxnOp]) {
+    fn has_effect(&self, op: &TxnOp) -> bool {
+        self.took_effect[txn_of(op) as usize]
+    }
+
+    /// Puts the `write` and the `reads` of a version before the writes of all `later` ones. `write`
+    /// is `None` for the initial version. Both lists are sorted by transaction.
+    fn precede(&self, sink: &mut EdgeSink, write: Option<TxnOp>, reads: &[TxnOp], later: &[TxnOp]) {
         if later.is_empty() {
             return;
         }
 
-        // All edges to the later writers pass through one junction.
-        let place_of = |txn: u32| later.binary_search_by_key(&txn, |op| op.0).ok();
-        let between = sink.add_junction();
-        let has_effect = |op: &TxnOp| self.took_effect[op.0 as usize];
-        match wrote.filter(has_effect) {
-            // After an intermediate read, the writer has a later version too.
-            Some(wrote) if place_of(wrote.0).is_some() => {
-                let others = later.iter().filter(|other| other.0 != wrote.0);
-                others.for_each(|&other| sink.add(WW, wrote, other));
+        // The junction leads to all later writers. So a transaction that is one of them must not
+        // enter it, or it would precede itself.
+        let is_later_writer = |op: &TxnOp| later.binary_search_by_key(&txn_of(op), txn_of).is_ok();
+        let junction = sink.add_junction();
+        match write.filter(|op| self.has_effect(op)) {
+            // The version was an intermediate one, so its writer has a later version too. Give it
+            // direct edges to the others.
+            Some(write) if is_later_writer(&write) => {
+                let others = later.iter().filter(|other| txn_of(other) != txn_of(&write));
+                others.for_each(|&other| sink.add(WW, write, other));
             }
-            Some(wrote) => sink.add(WW, wrote, between),
+            Some(write) => sink.add(WW, write, junction),
             None => {}
         }
 
-        // `both` holds the readers that are also later writers.
-        let (mut both, readers): (Vec<TxnOp>, Vec<TxnOp>) =
-            read.iter().partition(|op| place_of(op.0).is_some());
-        both.dedup_by_key(|op| op.0);
+        // An *updater* read the version, and is also a later writer.
+        let (mut updaters, readers): (Vec<TxnOp>, Vec<TxnOp>) =
+            reads.iter().partition(|op| is_later_writer(op));
+        updaters.dedup_by_key(|&mut (txn, _)| txn);
         for op in readers {
-            sink.add(RW, op, between);
+            sink.add(RW, op, junction);
         }
         for &writer in later {
-            sink.add(ON, between, writer);
+            sink.add(ON, junction, writer);
         }
-        self.precede_as_updaters(sink, &both, later);
+        self.precede_as_updaters(sink, &updaters, later);
     }
 
-    /// Puts `both`, which read a version and wrote a later one, before all other later writers.
-    /// They need junctions of their own, or each would come before itself.
-    fn precede_as_updaters(&self, sink: &mut EdgeSink, both: &[TxnOp], later: &[TxnOp]) {
-        if both.is_empty() {
+    /// Puts the `updaters` before all other `later` writers, through junctions of their own.
+    fn precede_as_updaters(&self, sink: &mut EdgeSink, updaters: &[TxnOp], later: &[TxnOp]) {
+        if updaters.is_empty() {
             return;
         }
-        if both.len() > 1 {
-            self.precede_each_other(sink, both, later);
+        if updaters.len() > 1 {
+            self.precede_each_other(sink, updaters, later);
         }
 
-        let behind = sink.add_junction();
-        for &op in both {
-            sink.add(RW, op, behind);
+        // This junction leads to the later writers that are not updaters.
+        let junction = sink.add_junction();
+        for &op in updaters {
+            sink.add(RW, op, junction);
         }
-        // Unless its update may be lost, a single updater wrote the next version, and so also wrote
-        // before the others. `UW` is a write-write edge that counts only at levels that forbid lost
-        // updates.
-        if let [(txn, _)] = both
-            && let Ok(write) = later.binary_search_by_key(txn, |op| op.0)
+        // Suppose that another transaction wrote the key between a single updater's read and its
+        // write. That would be a lost update. So at levels that forbid those, the updater wrote
+        // first. `UW` is a write-write edge that counts only at these levels.
+        if let [(txn, _)] = updaters
+            && let Ok(write) = later.binary_search_by_key(txn, txn_of)
         {
-            sink.add(UW, later[write], behind);
+            sink.add(UW, later[write], junction);
         }
-        for &writer in later {
-            if both.binary_search_by_key(&writer.0, |op| op.0).is_err() {
-                sink.add(ON, behind, writer);
+        for writer in later {
+            if updaters
+                .binary_search_by_key(&txn_of(writer), txn_of)
+                .is_err()
+            {
+                sink.add(ON, junction, *writer);
             }
         }
     }
 
-    /// Puts each of `both`, which read a version and wrote a later one, before all the others. One
-    /// chain of junctions in each direction keeps the number of edges linear.
-    fn precede_each_other(&self, sink: &mut EdgeSink, both: &[TxnOp], later: &[TxnOp]) {
-        let wrote = |txn: u32| later[later.partition_point(|op| op.0 < txn)];
+    /// Puts the read of each updater before the writes of all other updaters. One chain of
+    /// junctions in each direction keeps the number of edges linear.
+    fn precede_each_other(&self, sink: &mut EdgeSink, updaters: &[TxnOp], later: &[TxnOp]) {
+        let write_of = |txn: u32| later[later.partition_point(|op| txn_of(op) < txn)];
         for is_forward in [true, false] {
             // The junction that leads to all transactions visited so far in this direction.
             let mut chain: Option<TxnOp> = None;
-            for place in 0..both.len() {
-                let back = both.len() - 1 - place;
-                let reader = both[if is_forward { place } else { back }];
+            for forward in 0..updaters.len() {
+                let backward = updaters.len() - 1 - forward;
+                let reader = updaters[if is_forward { forward } else { backward }];
                 let next = sink.add_junction();
                 if let Some(chain) = chain {
                     sink.add(RW, reader, chain);
                     sink.add(ON, next, chain);
                 }
-                sink.add(ON, next, wrote(reader.0));
+                sink.add(ON, next, write_of(txn_of(&reader)));
                 chain = Some(next);
             }
         }
     }
+}
+
+fn txn_of(&(txn, _): &TxnOp) -> u32 {
+    txn
 }

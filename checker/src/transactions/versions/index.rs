@@ -3,6 +3,10 @@
 //! The index records the part of each read that came from other transactions. For example, a
 //! transaction appends 3 to a list and then reads it. If it reads `[1, 2, 3]`, it saw `[1, 2]` from
 //! others. If it reads `[1, 2]`, it missed its own append, which is an `internal` anomaly.
+//!
+//! A *micro-operation* is one read or write of a transaction. Its *place* is its index among all
+//! micro-operations of the history. The modules `lists` and `registers` later work out which write
+//! each read returned.
 
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
@@ -37,7 +41,9 @@ impl<'a> VersionIndex<'a> {
         let all = self.all;
         let writes = (0..all.txns.len() as u32).flat_map(|txn| {
             let places = all.micros_of(txn).filter(|&place| all.is_write(place));
-            // `position` stays `UNREAD` until `lists` or `registers` has examined the reads.
+            // The last four fields are provisional. `ordinal` and `is_final` are set below.
+            // `position` (for a list, the element's index in it) and `is_read` are set by `lists`
+            // and `registers`.
             places.map(move |place| {
                 let write = KeyWrite {
                     txn,
@@ -53,11 +59,12 @@ impl<'a> VersionIndex<'a> {
         let (begins, mut writes) = bucket_sort(all.keys.len(), writes);
 
         // The sort is stable, so the writes of a transaction to a key are adjacent and in order.
+        // Number them from 0 in `ordinal`, and mark the last.
         for range in begins.windows(2) {
             let of_key = &mut writes[range[0] as usize..range[1] as usize];
-            for own in of_key.chunk_by_mut(|one, next| one.txn == next.txn) {
-                let count = own.len() as u32;
-                for (ordinal, write) in (0..).zip(own) {
+            for of_txn in of_key.chunk_by_mut(|one, next| one.txn == next.txn) {
+                let count = of_txn.len() as u32;
+                for (ordinal, write) in (0..).zip(of_txn) {
                     (write.ordinal, write.is_final) = (ordinal, ordinal + 1 == count);
                 }
             }
@@ -92,7 +99,7 @@ impl<'a> VersionIndex<'a> {
     fn read_by(&mut self, txn: u32, reads: &mut Vec<KeyRead>) {
         let all = self.all;
         let begin = reads.len();
-        let mut own: FxHashMap<u32, KeyUse> = FxHashMap::default();
+        let mut by_key: FxHashMap<u32, KeyUse> = FxHashMap::default();
         for place in all.micros_of(txn) {
             let key = all.micros[place as usize].key;
             let seen = match all.does(place) {
@@ -104,16 +111,18 @@ impl<'a> VersionIndex<'a> {
                     } else {
                         self.value(place)
                     };
-                    own.entry(key).or_default().written.push(value);
+                    by_key.entry(key).or_default().written.push(value);
                     continue;
                 }
+                // A read with an unknown result proves nothing. A history may declare that nil
+                // means just that.
                 MicroEffect::Reads(ReadResult::Unknown) => continue,
                 MicroEffect::Reads(ReadResult::Nothing) if self.nil == Nil::Unknown => continue,
                 MicroEffect::Reads(seen) => seen,
             };
 
-            let mine = own.entry(key).or_default();
-            let is_consistent = match self.view_of_others(key, place, seen, &mine.written) {
+            let key_use = by_key.entry(key).or_default();
+            let is_consistent = match self.view_of_others(key, place, seen, &key_use.written) {
                 ReadView::Others { length } => {
                     // `lists` and `registers` fill in `version` and `is_sound` later.
                     let read = KeyRead {
@@ -125,19 +134,19 @@ impl<'a> VersionIndex<'a> {
                         updates: false,
                         is_sound: true,
                     };
-                    self.add_read(read, mine, reads)
+                    self.add_read(read, key_use, reads)
                 }
                 ReadView::OwnWrite => true,
                 ReadView::Contradiction => false,
             };
             if !is_consistent {
-                self.report_internal(txn, place, !mine.written.is_empty());
+                self.report_internal(txn, place, !key_use.written.is_empty());
             }
         }
 
         // Only at the end is it known which of the keys the transaction also wrote.
         for read in &mut reads[begin..] {
-            read.updates = !own[&read.key].written.is_empty();
+            read.updates = !by_key[&read.key].written.is_empty();
         }
     }
 
@@ -169,9 +178,9 @@ impl<'a> VersionIndex<'a> {
 
     /// Adds a read, unless it only repeats the last one. Returns false if it differs from its
     /// transaction's first read of the key.
-    fn add_read(&self, read: KeyRead, mine: &mut KeyUse, reads: &mut Vec<KeyRead>) -> bool {
-        let Some(first) = mine.read else {
-            mine.read = Some(reads.len());
+    fn add_read(&self, read: KeyRead, key_use: &mut KeyUse, reads: &mut Vec<KeyRead>) -> bool {
+        let Some(first) = key_use.read else {
+            key_use.read = Some(reads.len());
             reads.push(read);
             return true;
         };
@@ -214,6 +223,8 @@ impl<'a> VersionIndex<'a> {
             } else {
                 " after another value, and had not written the key"
             };
+            // A report labels the transactions of a finding T1, T2 and so on. This one has only the
+            // reader.
             format!("T1 read {value} from key {name}{how}")
         });
     }

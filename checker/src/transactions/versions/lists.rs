@@ -6,6 +6,13 @@
 //!
 //! For example, reads of `[1]` and `[1, 2, 3]` give the order 1, 2, 3. Another read of `[1, 3]` is
 //! not a prefix of the longest, which is an `incompatible-order`.
+//!
+//! A transaction also sees its own earlier appends, at the end of the list. Those are already cut
+//! off: `read.length` and `list_seen` cover only what came before them.
+//!
+//! An append, and so a version, is identified by its index in `self.writes`. Its `position` is its
+//! index in the list, and its `place` is its index among all reads and writes of the history. In
+//! the message of an anomaly, T1 and T2 stand for the entries of `named`.
 
 use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 use tribunal_histories::transactions::TxnOutcome;
@@ -24,8 +31,8 @@ impl VersionIndex<'_> {
         };
 
         let order = self.order_shown(&longest, &by_value);
-        for (place, &number) in (0..).zip(&order) {
-            self.writes[number as usize].position = place;
+        for (position, &append) in (0..).zip(&order) {
+            self.writes[append as usize].position = position;
         }
 
         self.find_forks(&longest, &by_value);
@@ -43,10 +50,10 @@ impl VersionIndex<'_> {
     fn appends_by_value(&self, key: u32) -> Result<ByValue, DuplicateAppend> {
         let range = self.writes_of(key);
         let mut by_value = ByValue::with_capacity_and_hasher(range.len(), FxBuildHasher);
-        for number in range {
-            let write = &self.writes[number];
+        for append in range {
+            let write = &self.writes[append];
             let value = self.appended(write.place);
-            if by_value.insert(value, number as u32).is_some() {
+            if by_value.insert(value, append as u32).is_some() {
                 let index = self.all.txns[write.txn as usize].invoked;
                 return Err(DuplicateAppend { index });
             }
@@ -57,10 +64,12 @@ impl VersionIndex<'_> {
     /// Reports the reads that are not a prefix of the longest one.
     fn find_forks(&mut self, longest: &KeyRead, by_value: &ByValue) {
         let all_seen = self.list_seen(longest);
-        for at in self.reads_of(longest.key) {
-            let read = self.reads[at];
+        for index in self.reads_of(longest.key) {
+            let read = self.reads[index];
             let seen = self.list_seen(&read);
-            // Most reads share their memory with the longest one, so they need no comparison.
+            // To save memory, the history stores a list that is a prefix of another as a slice of
+            // it. So most reads begin at the same address as the longest one, and need no
+            // comparison.
             if seen.as_ptr() != all_seen.as_ptr() && !all_seen.starts_with(seen) {
                 // The fork may contain anomalies of its own.
                 self.order_shown(&read, by_value);
@@ -71,19 +80,19 @@ impl VersionIndex<'_> {
 
     /// Gives each read its version: the append of its last element.
     fn assign_versions(&mut self, key: u32, order: &[u32]) {
-        for at in self.reads_of(key) {
-            let mut read = self.reads[at];
+        for index in self.reads_of(key) {
+            let mut read = self.reads[index];
             let ends_with = (read.length as usize).checked_sub(1);
-            read.version = ends_with.map_or(INITIAL, |at| order[at]);
+            read.version = ends_with.map_or(INITIAL, |index| order[index]);
             // Only a reader that also appends to the list can have seen an append of its own.
-            let mine = if read.updates {
+            let future_append = if read.updates {
                 self.own_write_seen(&read)
             } else {
                 None
             };
             // The read is sound unless it saw an append that its own transaction made only later.
-            read.is_sound = self.check_read(&read, mine);
-            self.reads[at] = read;
+            read.is_sound = self.check_read(&read, future_append);
+            self.reads[index] = read;
         }
     }
 
@@ -94,11 +103,11 @@ impl VersionIndex<'_> {
         let range = self.writes_of(read.key);
         let writes = &self.writes[range.clone()];
         let first = writes.partition_point(|write| write.txn < read.txn);
-        let mine = writes[first..].iter().take_while(|it| it.txn == read.txn);
-        let mut mine = (range.start + first..).zip(mine);
-        let (number, _) =
-            mine.find(|(_, it)| it.position != UNREAD && it.position < read.length)?;
-        Some(number as u32)
+        let own_appends = writes[first..].iter().take_while(|it| it.txn == read.txn);
+        let mut own_appends = (range.start + first..).zip(own_appends);
+        let (append, _) =
+            own_appends.find(|(_, it)| it.position != UNREAD && it.position < read.length)?;
+        Some(append as u32)
     }
 
     /// Returns the appends that a read shows, and reports the anomalies among them.
@@ -109,12 +118,12 @@ impl VersionIndex<'_> {
         let mut listed: FxHashSet<u32> = FxHashSet::default();
         let mut counts: FxHashMap<u32, u32> = FxHashMap::default();
         for &value in seen {
-            let Some(&number) = by_value.get(&value) else {
+            let Some(&append) = by_value.get(&value) else {
                 self.is_broken = true;
                 self.report_garbage(key, read.txn, value);
                 continue;
             };
-            if !listed.insert(number) {
+            if !listed.insert(append) {
                 self.is_broken = true;
                 let named = &[read.txn];
                 self.findings.add(Anomaly::DuplicateElements, named, &|| {
@@ -124,10 +133,10 @@ impl VersionIndex<'_> {
                 continue;
             }
 
-            order.push(number);
-            let write = self.mark_read(number);
+            order.push(append);
+            let write = self.mark_read(append);
             if self.has_fate(TxnOutcome::Aborted, write.txn) {
-                self.report_aborted(key, read.txn, number);
+                self.report_aborted(key, read.txn, append);
             }
 
             // A transaction's appends must appear in their order. Most append only once to a key.
@@ -158,11 +167,11 @@ impl VersionIndex<'_> {
         let all = self.all;
         let (first, second) = (self.list_seen(one), self.list_seen(other));
         let pairs = first.iter().zip(second);
-        let at = pairs.take_while(|(one, other)| one == other).count();
+        let index = pairs.take_while(|(one, other)| one == other).count();
         let named = &[one.txn, other.txn];
         self.findings.add(Anomaly::IncompatibleOrder, named, &|| {
-            let (name, nth) = (all.name(one.key), at + 1);
-            let [a, b] = [first[at], second[at]].map(|it| all.value(it));
+            let (name, nth) = (all.name(one.key), index + 1);
+            let [a, b] = [first[index], second[index]].map(|it| all.value(it));
             format!(
                 "T1 and T2 read lists from key {name} that differ at position {nth}: {a} and {b}"
             )
@@ -172,13 +181,16 @@ impl VersionIndex<'_> {
     /// Reports an append that follows one of an aborted transaction.
     fn find_dirty_update(&mut self, order: &[u32]) {
         let is_aborted =
-            |number: &&u32| self.has_fate(TxnOutcome::Aborted, self.writes[**number as usize].txn);
-        let Some(place) = order.iter().position(|number| is_aborted(&number)) else {
+            |append: &&u32| self.has_fate(TxnOutcome::Aborted, self.writes[**append as usize].txn);
+        let Some(first_aborted) = order.iter().position(|append| is_aborted(&append)) else {
             return;
         };
-        let after = order[place..].iter().find(|number| !is_aborted(number));
+        let after = order[first_aborted..]
+            .iter()
+            .find(|append| !is_aborted(append));
         let Some(&after) = after else { return };
-        let [before, after] = [order[place], after].map(|number| self.writes[number as usize]);
+        let [before, after] =
+            [order[first_aborted], after].map(|append| self.writes[append as usize]);
         let all = self.all;
         let named = &[after.txn, before.txn];
         self.findings.add(Anomaly::DirtyUpdate, named, &|| {

@@ -1,9 +1,14 @@
 //! Guesses a total order of the transactions that agrees with all known edges. The check of
-//! visibility uses it to decide whether a read missed a newer write.
+//! visibility (the parent module) uses it to narrow down the writes that a read may have missed.
 //!
-//! Most stores write their registers in the order of the history. If the guess has no other write
-//! between a read and its version, that read needs no further check. So only the few reads that the
-//! guess puts after a newer write cost anything.
+//! The guess stays close to the order of the history, because most stores write their registers in
+//! that order. If the guess has no other write between a read and its version, that read needs no
+//! further check. So only the few reads that the guess puts after a newer write cost anything.
+//!
+//! A list needs no guess for its versions, because its reads show their order. A read of a list has
+//! missed the next element, if there is one, and every append that no transaction read.
+//!
+//! The *rank* of a transaction is its index in the guessed order.
 
 use tribunal_histories::transactions::Transactions;
 
@@ -13,15 +18,17 @@ use crate::transactions::graph::{BareGraph, EdgeMask, NOWHERE, positions, stable
 /// A guess of the total order of the transactions.
 #[derive(Default)]
 pub(super) struct TotalOrder {
-    /// The vertices of the graph, in their order.
+    /// The vertices of the dependency graph, in their order. These are the transactions, and some
+    /// helper vertices that only bundle edges.
     pub(super) vertices: Vec<u32>,
-    /// By vertex, its position in the order.
-    places: Vec<u32>,
-    /// All writes, key by key, as `(position in the order, index in versions.writes)`. Only the
-    /// last write of a transaction that took effect has a position; the others have `NOWHERE`, and
-    /// sort last.
+    /// By vertex, its rank.
+    ranks: Vec<u32>,
+    /// All writes, key by key, as `(rank, index in versions.writes)`. Those of a register are
+    /// sorted. Only a transaction that took effect gives its rank to a write, and only to its last
+    /// write of the key. The other writes have `NOWHERE`, and sort last.
     writes: Vec<(u32, u32)>,
-    /// By key, the first position of a transaction with an append that no transaction read.
+    /// By key, the lowest rank of a transaction with an append that no transaction read, or
+    /// `NOWHERE`.
     unread: Vec<u32>,
 }
 
@@ -41,25 +48,25 @@ impl TotalOrder {
         }
 
         let mut total = TotalOrder {
-            places: positions(&order, order.len()),
+            ranks: positions(&order, order.len()),
             vertices: order,
             writes: Vec::with_capacity(versions.writes.len()),
             unread: vec![NOWHERE; versions.all.keys.len()],
         };
         for write in &versions.writes {
-            let counts = write.is_final && versions.took_effect[write.txn as usize];
-            let place = if counts {
-                total.place(write.txn)
+            let can_be_seen = write.is_final && versions.took_effect[write.txn as usize];
+            let rank = if can_be_seen {
+                total.rank(write.txn)
             } else {
                 NOWHERE
             };
-            total.writes.push((place, total.writes.len() as u32));
+            total.writes.push((rank, total.writes.len() as u32));
         }
 
         for key in 0..versions.all.keys.len() as u32 {
             if versions.all.is_list(key) {
                 let unread = versions.unread_appends(key).into_iter();
-                let first = unread.map(|(txn, _)| total.place(txn)).min();
+                let first = unread.map(|(txn, _)| total.rank(txn)).min();
                 total.unread[key as usize] = first.unwrap_or(NOWHERE);
             } else {
                 total.writes[versions.writes_of(key)].sort_unstable();
@@ -68,38 +75,42 @@ impl TotalOrder {
         Some(total)
     }
 
-    pub(super) fn place(&self, txn: u32) -> u32 {
-        self.places[txn as usize]
+    pub(super) fn rank(&self, txn: u32) -> u32 {
+        self.ranks[txn as usize]
     }
 
     /// Returns the writes of a register that lie between the version that was read and the reader,
-    /// as `(position, number)`.
+    /// as `(rank, index in versions.writes)`.
     pub(super) fn between(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> &[(u32, u32)] {
         let mut writes = &self.writes[versions.writes_of(read.key)];
         if read.version != INITIAL {
-            let seen = self.place(versions.writes[read.version as usize].txn);
-            writes = &writes[writes.partition_point(|&(place, _)| place <= seen)..];
+            let writer_rank = self.rank(versions.writes[read.version as usize].txn);
+            writes = &writes[writes.partition_point(|&(rank, _)| rank <= writer_rank)..];
         }
-        let mine = self.place(read.txn);
+        let reader_rank = self.rank(read.txn);
         // Usually no write lies between them, so test the first before searching.
         match writes.first() {
-            Some(&(place, _)) if place < mine => {
-                &writes[..writes.partition_point(|&(place, _)| place < mine)]
+            Some(&(rank, _)) if rank < reader_rank => {
+                &writes[..writes.partition_point(|&(rank, _)| rank < reader_rank)]
             }
             _ => &[],
         }
     }
 
-    /// Returns the first position of a transaction whose write a read may have missed.
+    /// Returns the lowest rank of a transaction that comes before the reader, and whose write the
+    /// read may have missed. `None` if there is no such transaction.
     pub(super) fn first_missed(&self, versions: &VersionIndex<'_>, read: &KeyRead) -> Option<u32> {
         if !versions.all.is_list(read.key) {
             let between = self.between(versions, read);
-            return between.first().map(|&(place, _)| place);
+            return between.first().map(|&(rank, _)| rank);
         }
-        let next = versions.successor(read).map(|write| self.place(write.txn));
+
+        // The read lacks the next element of the list. It also lacks each append that no
+        // transaction read, because this read is one of those that did not return it.
+        let next = versions.successor(read).map(|write| self.rank(write.txn));
         let unread = self.unread[read.key as usize];
         let first = next.map_or(unread, |next| next.min(unread));
-        Some(first).filter(|&first| first < self.place(read.txn))
+        Some(first).filter(|&first| first < self.rank(read.txn))
     }
 }
 
@@ -107,10 +118,10 @@ impl TotalOrder {
 /// another, interleaves them: the first transaction of each, then the second of each, and so on.
 fn recorded_order(all: &Transactions) -> Vec<u32> {
     let mut txns: Vec<u32> = (0..all.txns.len() as u32).collect();
-    let turns = all.txns.windows(2);
-    let turns = turns.filter(|pair| pair[0].process != pair[1].process);
+    let session_changes = all.txns.windows(2);
+    let session_changes = session_changes.filter(|pair| pair[0].process != pair[1].process);
     // Few changes of session suggest that the history is grouped by session, not by time.
-    if turns.count() < txns.len() / 4 {
+    if session_changes.count() < txns.len() / 4 {
         let mut count = vec![0_u32; all.clients.len()];
         let nth = all.txns.iter().map(|txn| {
             let count = &mut count[txn.process as usize];

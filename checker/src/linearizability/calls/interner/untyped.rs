@@ -1,7 +1,9 @@
-//! The parts of the call interner that need only numbers, and so are compiled only once.
+//! Helpers of the call interner, which numbers the calls on an object for the checker of
+//! linearizability. Calls with the same arguments and response form a *class*, and share its
+//! number.
 //!
-//! The call interner numbers the calls on an object for the checker of linearizability. Calls with
-//! the same arguments and response form a *class*, and share its number.
+//! The interner is generic, so it is compiled again for each specification. These functions need no
+//! types, and are kept apart so that they are compiled only once.
 
 use rustc_hash::FxHashMap;
 use tribunal_histories::Value;
@@ -10,16 +12,20 @@ use crate::heap_size;
 use crate::linearizability::calls::object::{ElementIndex, Usage};
 use crate::linearizability::limiter::Limiter;
 
-/// Maps each number through `name`, which is called only once for each distinct number.
-pub(super) fn map_cached(numbers: &[u32], name: &mut dyn FnMut(u32) -> u32) -> Vec<u32> {
-    let mut known: FxHashMap<u32, u32> = FxHashMap::default();
-    let renamed = |&number: &u32| *known.entry(number).or_insert_with(|| name(number));
-    numbers.iter().map(renamed).collect()
+/// Maps each class through `renumber`, which is called only once for each distinct class. The
+/// interner uses this when it copies some calls into a smaller object, where they get new numbers.
+pub(super) fn map_cached(classes: &[u32], renumber: &mut dyn FnMut(u32) -> u32) -> Vec<u32> {
+    let mut cache: FxHashMap<u32, u32> = FxHashMap::default();
+    let cached = |&class: &u32| *cache.entry(class).or_insert_with(|| renumber(class));
+    classes.iter().map(cached).collect()
 }
 
-/// Indexes the elements that each class of calls concerns. Returns `None` if that is unknown for
-/// some class, or if `limiter` stops. `lists_all` is true if responses list all elements, as the
-/// reads of a set do.
+/// Numbers the elements of a container, such as a set or a queue, and records which of them each
+/// class adds, removes or sees. With this index, a counterexample can be reduced to the calls on a
+/// few elements. `lists_all` is true if responses list all elements, as the reads of a set do.
+///
+/// Returns `None` if `usage_of` does for some class, or if `limiter` reports that time or memory
+/// has run out.
 pub(super) fn index_elements(
     classes: usize,
     lists_all: bool,
@@ -36,6 +42,7 @@ pub(super) fn index_elements(
             Usage::Listed(listed) => heap_size::allocated(listed.len() * size_of::<u32>()),
             // An element is stored twice: in the list and in the map.
             Usage::Element(element) => 2 * (size_of::<Value>() + heap_size::value(element)),
+            // These calls name no element.
             Usage::Any | Usage::None | Usage::Whole => 0,
         };
         if !limiter.allows(|| bytes) {

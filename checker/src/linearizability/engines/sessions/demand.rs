@@ -1,8 +1,9 @@
 //! Tracks which unplaced calls need each state of a register, and which can supply it. The search
 //! in `sessions` uses this to avoid overwriting a value that is still needed.
 //!
-//! A call is *unplaced* until the search has put it into its order. A call *leaves* the state that
-//! the register has after it.
+//! A call is *unplaced* until the search has put it into its order. `read -> 1` *needs* the state
+//! 1, `write 2` *supplies* the state 2, and `cas 1 2` does both. A call's `Effect` gives these
+//! states as `needs()` and `leaves()`.
 
 use crate::linearizability::calls::object::{Call, NEVER, Object, StateId};
 use crate::specification::Effect;
@@ -11,9 +12,10 @@ pub(super) struct Demand {
     /// The calls that need each state, sorted by completion, so those with unknown outcome come
     /// last.
     needers: CallsByState,
-    /// The calls that leave each state, sorted by invocation.
+    /// The calls that supply each state, sorted by invocation.
     suppliers: CallsByState,
-    /// True if some call is possible in all states but one. Any write may be useful to such a call.
+    /// True if some call is possible in all states but one, like a failed cas. Any write may be
+    /// useful to such a call.
     has_avoiders: bool,
 }
 
@@ -27,18 +29,22 @@ struct CallsByState {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Entry {
     state: StateId,
+    /// The completion of a call that needs the state, or the invocation of one that supplies it.
     time: u32,
     call: u32,
 }
 
 impl Demand {
-    /// Indexes the numbered calls. Returns `None` if the effect of some call is not known.
+    /// Indexes the numbered calls. Returns `None` unless all behave like the calls of a register.
     pub(super) fn of(object: &Object, calls: impl Iterator<Item = (u32, Call)>) -> Option<Demand> {
         let (mut needers, mut suppliers, mut has_avoiders) = (Vec::new(), Vec::new(), false);
         for (number, call) in calls {
             let effect = object.effect(call.class);
             match effect {
+                // A read without a response reveals nothing.
                 _ if call.is_unknown() && effect.is_read_only() => continue,
+                // These effects do not name the states that the call needs or supplies, so the
+                // index would be incomplete.
                 Effect::Observe(None) | Effect::Total | Effect::Other => return None,
                 Effect::Avoid(_) => has_avoiders = true,
                 Effect::Observe(Some(_)) | Effect::Replace(_) | Effect::Change { .. } => {}
@@ -67,7 +73,7 @@ impl Demand {
 
     /// Returns whether no unplaced call has any use for this state.
     pub(super) fn is_spent(&mut self, state: StateId, is_placed: &[bool]) -> bool {
-        !self.has_avoiders && self.needers.left(state, is_placed).next().is_none()
+        !self.has_avoiders && self.needers.unplaced(state, is_placed).next().is_none()
     }
 
     /// Returns the unplaced calls that need this state, in order of completion.
@@ -76,33 +82,37 @@ impl Demand {
         state: StateId,
         is_placed: &[bool],
     ) -> impl Iterator<Item = u32> {
-        self.needers.left(state, is_placed).map(|it| it.call)
+        self.needers.unplaced(state, is_placed).map(|it| it.call)
     }
 
-    /// Finds a call that needs this state, and ends before any call can write it again. `leaving`
-    /// is the call that is about to replace the state, and does not count.
+    /// Returns the first of the `dependents` of this state, other than `replacing`. That is the
+    /// call that is about to replace the state; a cas needs the state that it replaces. The search
+    /// asks this before each change, and does not make the change if it would strand a call.
     pub(super) fn find_stranded(
         &mut self,
         state: StateId,
-        leaving: u32,
+        replacing: u32,
         is_placed: &[bool],
     ) -> Option<u32> {
-        let mut needers = self.needers.left(state, is_placed);
-        let needer = needers.find(|it| it.call != leaving)?;
-        let supplier = self.suppliers.left(state, is_placed).next();
+        let mut needers = self.needers.unplaced(state, is_placed);
+        let needer = needers.find(|it| it.call != replacing)?;
+        let supplier = self.suppliers.unplaced(state, is_placed).next();
         let is_in_time = supplier.is_some_and(|it| it.time <= needer.time);
+        // A call with unknown outcome need never be placed, so it cannot be stranded.
         (needer.time != NEVER && !is_in_time).then_some(needer.call)
     }
 
-    /// Returns all calls that need this state, and end before any call can restore it.
+    /// Returns the unplaced calls that need this state, and end before any other call can supply it
+    /// again. They must all be placed before the state changes. A search on several keys follows
+    /// what they wait for, to find deadlocks.
     pub(super) fn dependents(
         &mut self,
         state: StateId,
         is_placed: &[bool],
     ) -> impl Iterator<Item = u32> {
-        let supplier = self.suppliers.left(state, is_placed).next();
+        let supplier = self.suppliers.unplaced(state, is_placed).next();
         let earliest = supplier.map_or(NEVER, |it| it.time);
-        let needers = self.needers.left(state, is_placed);
+        let needers = self.needers.unplaced(state, is_placed);
         needers
             .take_while(move |it| it.time < earliest)
             .map(|it| it.call)
@@ -115,7 +125,7 @@ impl Demand {
         time: u32,
         is_placed: &[bool],
     ) -> Option<u32> {
-        let suppliers = self.suppliers.left(state, is_placed);
+        let suppliers = self.suppliers.unplaced(state, is_placed);
         let mut in_time = suppliers.take_while(|it| it.time <= time);
         let first = in_time.next()?;
         in_time.next().is_none().then_some(first.call)
@@ -146,7 +156,7 @@ impl CallsByState {
     }
 
     /// Returns the unplaced calls of a state, earliest first.
-    fn left(&mut self, state: StateId, is_placed: &[bool]) -> impl Iterator<Item = Entry> {
+    fn unplaced(&mut self, state: StateId, is_placed: &[bool]) -> impl Iterator<Item = Entry> {
         let is_done = move |it: &Entry| is_placed[it.call as usize];
         let mut rest: &[Entry] = &[];
         if let Some(first) = self.firsts.get_mut(state as usize) {

@@ -1,29 +1,49 @@
-//! The extra rules for one order of the calls on several keys. The search in `sessions` builds that
-//! order by *placing* one call after another, each after its predecessor in its session.
+//! The extra rules for a *joint* search, which looks for one order of the calls on several keys.
+//! The search in `sessions` builds that order by *placing* one call after another.
 //!
-//! Each key was checked by itself first, and the order found for it is its *guide*. But the guides
-//! may contradict each other where a coarse clock gave several calls the same time, a *tick*: one
-//! key may need a session to act before another, and a second key the reverse. So the search
-//! follows the guides where it can, and tries other calls where they wait for each other.
+//! Linearizability is normally local, so keys need no joint order. But if a coarse clock gives
+//! calls the same time, only their *sessions* (processes) order them, and a session spans keys.
+//! Here each key has an order, but x needs B to be ahead, and y needs A:
 //!
-//! A register keeps its value until all calls that depend on it are placed, as if it were locked. A
-//! write is undone at once if those calls wait, through any keys, for a call that the lock holds
-//! up. Without this rule, the mistake would show only after all orders of the other keys had been
-//! tried.
+//! ```text
+//! session A: write x=1, read y=nil     all at the same time
+//! session B: write y=1, read x=nil
+//! ```
+//!
+//! **Guides.** Each key was checked by itself first, and the order found for it is its *guide*. The
+//! search follows the guides where it can. Where they contradict each other, it places a call *out
+//! of turn*, ahead of its predecessor in the guide.
+//!
+//! **Deadlocks.** The *dependents* of a key are the unplaced calls that need its current value, and
+//! that end before any call can write that value again. The key must not change until they are
+//! placed, as if it were locked. So a write is undone at once if one of its dependents waits for a
+//! call that needs the key to change. Without this rule, the mistake would show only after all
+//! orders of the other keys had been tried.
+//!
+//! ```text
+//! session A: write x=1
+//! session B: write x=2, write y=1
+//! session C: read y=1, read x=1
+//! ```
+//!
+//! If `write x=1` is placed first, `read x=1` is a dependent. It waits for `read y=1`, which waits
+//! for `write y=1`, which waits for `write x=2`. That write would change the locked key.
 
 use rustc_hash::FxHashSet;
 
 use super::{NONE, SessionSearch};
 
-/// The maximum number of calls that the search for a deadlock visits. That covers a few busy ticks.
+/// The maximum number of calls that the search for a deadlock visits. That covers a few busy ticks
+/// of the clock. A deadlock that is missed only costs time.
 const CALLS_VISITED_MAX: usize = 512;
 
 /// The key and the guide of each call, for a search on several keys.
 #[derive(Default)]
 pub(crate) struct JointCalls {
+    /// The index of each call's key. Empty if the search has only one key.
     pub(crate) keys: Vec<u32>,
     /// Each call's predecessor in its guide, or [`NONE`].
-    pub(crate) guides: Vec<u32>,
+    pub(crate) previous_in_guide: Vec<u32>,
 }
 
 impl JointCalls {
@@ -32,14 +52,17 @@ impl JointCalls {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        size_of_val(&*self.keys) + size_of_val(&*self.guides)
+        size_of_val(&*self.keys) + size_of_val(&*self.previous_in_guide)
     }
 }
 
 impl SessionSearch {
-    /// Returns the call to try for a ready `call`. The search goes through the ready calls twice.
-    /// The first pass follows the guide, whose next call may have an unknown outcome. The second
-    /// pass tries `call` itself, out of its turn.
+    /// Returns the call to try for `call`, which is *ready*: its session and real time allow it
+    /// next.
+    ///
+    /// The search goes through the ready calls twice. The first pass follows the guide. It tries
+    /// `call`, or a call with unknown outcome that the guide puts before it. The second pass tries
+    /// `call` out of turn.
     pub(super) fn guided_move(&self, call: u32, is_first_pass: bool) -> Option<u32> {
         if !is_first_pass {
             // A call that awaits nothing in its guide was tried in the first pass.
@@ -55,19 +78,19 @@ impl SessionSearch {
             }
             first = earlier;
         }
-        // The call must have been invoked by now, and must not wait for its predecessor in its
-        // session.
-        (first < self.now.begun && self.is_free(first)).then_some(first)
+        // Calls are numbered in order of invocation, and `begun` counts those invoked so far.
+        let has_begun = first < self.now.begun;
+        // A call is free if it is unplaced, and its predecessor in its session is placed.
+        (has_begun && self.is_free(first)).then_some(first)
     }
 
     /// Returns the call's predecessor in its guide, if that is not placed yet.
     fn awaited_in_guide(&self, call: u32) -> Option<u32> {
-        let earlier = self.joint.guides[call as usize];
+        let earlier = self.joint.previous_in_guide[call as usize];
         (earlier != NONE && !self.is_placed[earlier as usize]).then_some(earlier)
     }
 
-    /// Returns whether some call that depends on the value of the placed `write` can never be
-    /// placed.
+    /// Returns whether some dependent of `write`, which was just placed, can never be placed.
     pub(super) fn is_deadlocked_after(&mut self, write: u32) -> bool {
         let locked = self.joint.key_of(write);
         let mut dependents = Vec::new();
@@ -76,17 +99,21 @@ impl SessionSearch {
             return false;
         };
 
-        // A guide respects the real-time order of its key, so times matter only for a call out of
-        // its turn.
+        // A dependent waits for the unplaced calls on its key that ended before it began. If the
+        // write is in turn, the guide shows that these cause no conflict, because it respects real
+        // time.
         let mut awaited = Vec::new();
-        if self.awaited_in_guide(write).is_some() {
-            let left = self.by_completion[self.now.ended as usize..].iter();
-            let earlier = left.take_while(|it| self.call(**it).completed < latest_start);
-            let close = earlier.take(CALLS_VISITED_MAX);
-            awaited.extend(close.filter(|it| self.joint.key_of(**it) == locked));
+        let is_out_of_turn = self.awaited_in_guide(write).is_some();
+        if is_out_of_turn {
+            // The first `ended` calls of `by_completion` are placed.
+            let remaining = self.by_completion[self.now.ended as usize..].iter();
+            let earlier = remaining.take_while(|it| self.call(**it).completed < latest_start);
+            let nearest = earlier.take(CALLS_VISITED_MAX);
+            awaited.extend(nearest.filter(|it| self.joint.key_of(**it) == locked));
         }
 
-        // Calls that begin after the write has ended cannot have come before it.
+        // The question is whether the write was placed too soon. Calls that begin after it has
+        // ended follow it in every order, so do not examine what they wait for.
         let horizon = self.call(write).completed;
         dependents.retain(|it| self.call(*it).invoked <= horizon);
         // Each dependent also waits for the previous call of its session.
@@ -109,14 +136,15 @@ impl SessionSearch {
         false
     }
 
-    /// Returns whether a call needs or leaves a state other than its key's current one.
+    /// Returns whether a call needs or writes a state other than its key's current one.
     fn needs_change(&self, call: u32) -> bool {
         let (effect, state) = (self.effect(call), self.key(call).state);
         let mut states = effect.needs().into_iter().chain(effect.leaves());
         states.any(|it| it != state)
     }
 
-    /// Adds the calls that must be placed before `call`.
+    /// Adds the calls that must be placed before `call`: its predecessor in its session, and, if it
+    /// needs its key to change, that key's dependents and the only write that it can read from.
     fn add_awaited(&mut self, call: u32, awaited: &mut Vec<u32>) {
         awaited.push(self.all.previous[call as usize]);
         if !self.needs_change(call) {
@@ -137,7 +165,7 @@ impl SessionSearch {
         }
     }
 
-    /// Adds the calls other than `except` that must be placed before this key changes.
+    /// Adds the dependents of a key, other than the call `except`, which may be [`NONE`].
     fn add_dependents(&mut self, key: usize, except: u32, calls: &mut Vec<u32>) {
         let key = &mut self.keys[key];
         if let Some(demand) = &mut key.demand {

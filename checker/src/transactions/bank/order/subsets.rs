@@ -4,12 +4,12 @@
 //! them are open. The search finds two sets: the transfer of 7, and those of 3 and 4.
 //!
 //! The bank's search for an order (`order`) uses this to get from one read to the next. Transfers
-//! with the same accounts and amount are of one *kind*. This search decides for one kind after
-//! another how many to take. It goes on only while the remaining kinds can still make up the
+//! with the same accounts and amount are of one *class*. This search decides for one class after
+//! another how many to take. It goes on only while the remaining classes can still make up the
 //! difference in every account.
 //!
-//! A *move* of the bank's search adds such a set to its order. A transfer has no *place* until
-//! then.
+//! A *move* of the bank's search adds such a set to its order. Until then, a transfer is
+//! *unplaced*.
 
 use super::{BankEvents, BankState, Effort, Money, Transfer};
 use crate::heap_size;
@@ -25,10 +25,10 @@ pub(super) enum Outcomes {
     Any,
 }
 
-/// The transfers of one kind that have begun and have no place yet.
+/// The transfers of one class that have begun and are still unplaced.
 #[derive(Clone, Copy)]
 pub(super) struct Supply {
-    pub(super) kind: usize,
+    pub(super) class: usize,
     /// The number of these transfers that are open now, and will complete successfully.
     pub(super) open: usize,
     /// The number of these transfers whose outcome is unknown.
@@ -43,12 +43,13 @@ impl Supply {
 
 /// The transfers that may be next.
 pub(super) struct Available {
-    pub(super) kinds: Vec<Supply>,
+    pub(super) classes: Vec<Supply>,
 }
 
 impl Available {
-    /// Collects the transfers that can be placed in a state, except for those of the kind
-    /// `excluded`.
+    /// Collects the transfers that can be placed in a state, except for those of the class
+    /// `excluded`. The caller excludes a class if it places a transfer of that class by a move of
+    /// its own.
     pub(super) fn new(
         bank: &BankEvents<'_>,
         state: &BankState,
@@ -56,50 +57,52 @@ impl Available {
         excluded: Option<usize>,
         outcomes: Outcomes,
     ) -> Available {
-        let mut available = Available { kinds: Vec::new() };
+        let mut available = Available {
+            classes: Vec::new(),
+        };
         for &operation in &state.waiting {
-            if let Some(kind) = bank.transfer_kind(operation)
-                && Some(kind) != excluded
+            if let Some(class) = bank.transfer_class(operation)
+                && Some(class) != excluded
             {
-                available.entry(kind).open += 1;
+                available.entry(class).open += 1;
             }
         }
 
         if outcomes == Outcomes::Any {
             let now = bank.events[state.at as usize].at;
-            for (kind, invocations) in bank.unknown.iter().enumerate() {
+            for (class, invocations) in bank.unknown.iter().enumerate() {
                 // A transfer of unknown outcome is available from its invocation until it is used.
                 let begun = invocations.partition_point(|&invoked| invoked < now);
-                let left = begun - used.count(state.used, kind as u32) as usize;
-                if left > 0 && Some(kind) != excluded {
-                    available.entry(kind).unknown = left;
+                let left = begun - used.count(state.used, class as u32) as usize;
+                if left > 0 && Some(class) != excluded {
+                    available.entry(class).unknown = left;
                 }
             }
         }
 
         // The search prunes sooner if it finishes one account before it begins the next.
-        available.kinds.sort_unstable_by_key(|supply| {
-            let Transfer { from, to, .. } = bank.kinds[supply.kind];
-            (from.min(to), from.max(to), supply.kind)
+        available.classes.sort_unstable_by_key(|supply| {
+            let Transfer { from, to, .. } = bank.classes[supply.class];
+            (from.min(to), from.max(to), supply.class)
         });
         available
     }
 
-    fn entry(&mut self, kind: usize) -> &mut Supply {
-        let place = self.kinds.iter().position(|supply| supply.kind == kind);
-        let place = place.unwrap_or_else(|| {
-            self.kinds.push(Supply {
-                kind,
+    fn entry(&mut self, class: usize) -> &mut Supply {
+        let index = self.classes.iter().position(|supply| supply.class == class);
+        let index = index.unwrap_or_else(|| {
+            self.classes.push(Supply {
+                class,
                 open: 0,
                 unknown: 0,
             });
-            self.kinds.len() - 1
+            self.classes.len() - 1
         });
-        &mut self.kinds[place]
+        &mut self.classes[index]
     }
 
     pub(super) fn has_unknown(&self) -> bool {
-        self.kinds.iter().any(|supply| supply.unknown > 0)
+        self.classes.iter().any(|supply| supply.unknown > 0)
     }
 }
 
@@ -119,19 +122,18 @@ struct ChangeBounds {
 /// A search for the sets of transfers that make up a difference.
 #[derive(Default)]
 pub(super) struct SubsetSearch<'a> {
-    kinds: &'a [Transfer],
+    classes: &'a [Transfer],
     supply: &'a [Supply],
-    /// The limits of the search. They are only needed for transfers of unknown outcome, which the
-    /// caller tries in a separate search. So with limits, each set must have such a transfer, and
-    /// without them, no set has any.
+    /// The limits of the search. The caller searches twice: first without limits for the sets of
+    /// only successful transfers, and then with limits for the sets that include unknown outcomes.
     effort: Option<Effort>,
     /// By account, the change that is still missing.
     wanted: Vec<Money>,
     /// The number of accounts whose entry in `wanted` is not 0.
-    wrong: usize,
-    /// By account, the changes that the undecided kinds can make.
+    unbalanced_accounts: usize,
+    /// By account, the changes that the undecided classes can make.
     bounds: Vec<ChangeBounds>,
-    /// The kinds of the transfers in the current set.
+    /// The classes of the transfers in the current set.
     taken: Vec<usize>,
     /// The number of transfers of unknown outcome in `taken`.
     unknown: usize,
@@ -140,7 +142,7 @@ pub(super) struct SubsetSearch<'a> {
     heap: usize,
     pub(super) steps: u32,
     /// True if a limit of the effort may have left sets out.
-    pub(super) is_cut: bool,
+    pub(super) has_skipped: bool,
     /// True if `may_run` ended the search.
     pub(super) is_ended: bool,
 }
@@ -152,8 +154,8 @@ impl<'a> SubsetSearch<'a> {
         effort: Option<Effort>,
     ) -> Self {
         SubsetSearch {
-            kinds: &bank.kinds,
-            supply: &supply.kinds,
+            classes: &bank.classes,
+            supply: &supply.classes,
             effort,
             ..SubsetSearch::default()
         }
@@ -163,11 +165,11 @@ impl<'a> SubsetSearch<'a> {
     pub(super) fn find(&mut self, wanted: Vec<Money>, may_run: &mut MayRun<'_>) {
         self.bounds = vec![ChangeBounds::default(); wanted.len()];
         for &supply in self.supply {
-            let transfer = self.kinds[supply.kind];
+            let transfer = self.classes[supply.class];
             self.widen_bounds(transfer, supply.count() as Money * transfer.amount);
         }
 
-        self.wrong = wanted.iter().filter(|&&wanted| wanted != 0).count();
+        self.unbalanced_accounts = wanted.iter().filter(|&&wanted| wanted != 0).count();
         self.wanted = wanted;
         if (0..self.wanted.len() as u32).all(|account| self.is_within(account)) {
             self.search_from(0, may_run);
@@ -178,37 +180,43 @@ impl<'a> SubsetSearch<'a> {
         heap_size::list(&self.found) + self.heap
     }
 
-    /// Decides how many transfers to take of the kind at position `place`, and of all later kinds.
-    fn search_from(&mut self, place: usize, may_run: &mut MayRun<'_>) {
+    /// Decides how many transfers to take of the class at this index in `supply`, and of all later
+    /// classes.
+    fn search_from(&mut self, index: usize, may_run: &mut MayRun<'_>) {
         self.steps += 1;
         self.is_ended |= self.steps.is_multiple_of(1 << 12) && !may_run(self.bytes());
         let is_spent =
-            |effort: Effort| self.steps > effort.steps || self.found.len() >= effort.ways;
+            |effort: Effort| self.steps > effort.steps || self.found.len() >= effort.sets;
         let is_enough = self.effort.is_some_and(is_spent);
-        self.is_cut |= is_enough;
+        self.has_skipped |= is_enough;
         if self.is_ended || is_enough {
             return;
         }
 
-        // Any further transfers would cancel out, so they are left for later.
-        if self.wrong == 0 {
-            if (self.unknown > 0) == self.effort.is_some() {
+        // The set is complete. Any further transfers would have to cancel each other out. No read
+        // can tell whether such transfers came before it, so they can stay unplaced for a later
+        // move.
+        if self.unbalanced_accounts == 0 {
+            // The caller's second search must not repeat the sets of its first.
+            let wants_unknown = self.effort.is_some();
+            let has_unknown = self.unknown > 0;
+            if has_unknown == wants_unknown {
                 self.heap += heap_size::allocated(size_of_val(&self.taken[..]));
                 self.found.push(self.taken.clone());
             }
             return;
         }
-        if let Some(&supply) = self.supply.get(place) {
-            self.try_each_count(supply, place, may_run);
+        if let Some(&supply) = self.supply.get(index) {
+            self.try_each_count(supply, index, may_run);
         }
     }
 
-    /// Takes none of the transfers of a kind, then one, and so on, and then restores the state.
-    fn try_each_count(&mut self, supply: Supply, place: usize, may_run: &mut MayRun<'_>) {
-        let Supply { kind, open, .. } = supply;
-        let transfer @ Transfer { from, to, amount } = self.kinds[kind];
+    /// Takes none of the transfers of a class, then one, and so on, and then restores the state.
+    fn try_each_count(&mut self, supply: Supply, index: usize, may_run: &mut MayRun<'_>) {
+        let Supply { class, open, .. } = supply;
+        let transfer @ Transfer { from, to, amount } = self.classes[class];
         let all = supply.count() as Money * amount;
-        // This kind is being decided, so it no longer counts towards the bounds.
+        // This class is being decided, so it no longer counts towards the bounds.
         self.widen_bounds(transfer, -all);
 
         let (taken, unknown) = (self.taken.len(), self.unknown);
@@ -216,14 +224,14 @@ impl<'a> SubsetSearch<'a> {
             if count > 0 {
                 self.add_wanted(from, amount);
                 self.add_wanted(to, -amount);
-                self.taken.push(kind);
+                self.taken.push(class);
             }
             // Successful transfers are used first, and then those of unknown outcome.
             self.unknown = unknown + count.saturating_sub(open);
             if self.effort.is_some_and(|it| self.unknown > it.unknown) {
-                self.is_cut = true;
+                self.has_skipped = true;
             } else if self.is_within(from) && self.is_within(to) {
-                self.search_from(place + 1, may_run);
+                self.search_from(index + 1, may_run);
             }
         }
 
@@ -242,9 +250,9 @@ impl<'a> SubsetSearch<'a> {
 
     fn add_wanted(&mut self, account: u32, more: Money) {
         let wanted = &mut self.wanted[account as usize];
-        self.wrong -= usize::from(*wanted != 0);
+        self.unbalanced_accounts -= usize::from(*wanted != 0);
         *wanted += more;
-        self.wrong += usize::from(*wanted != 0);
+        self.unbalanced_accounts += usize::from(*wanted != 0);
     }
 
     /// Returns true if the missing change of an account is within its bounds.
