@@ -1,5 +1,8 @@
-//! The systems that can be checked or run, with their seeded bugs: the list in `tribunal-systems`,
-//! and the systems that a user's program adds to it.
+//! Looks up the system that the user names, as in `tribunal check raft` or `tribunal run etcd`.
+//!
+//! A built-in system comes from the list in `tribunal-systems`, to which a user's program can add.
+//! It has a *model*, which is its protocol for the model checker, and usually a *server* for runs.
+//! A third-party system has only a manifest, and so can be run but not checked.
 //!
 //! **Internal:** this crate is a layer of the program `tribunal`, and may change in any release.
 //!
@@ -36,20 +39,20 @@ use tribunal_terminal::program;
 pub use self::info::{SystemInfo, SystemSource, declare_faults, find, find_with};
 use self::lookup::NameKind;
 
+/// A built-in system.
 pub struct SystemEntry {
     pub model: Box<dyn registry::System>,
     /// The system's server, if it can run as processes.
     pub server: Option<&'static BuiltIn>,
 }
 
-/// All systems, except toys that can only be served.
+/// All built-in systems that have a model.
 pub fn all() -> Vec<SystemEntry> {
     let systems = registered::systems().into_iter();
     let entry = |system: tribunal_systems::System| {
         Some(SystemEntry {
-            // `model` is the protocol for the model checker. A system without one is left out.
             model: system.model?(),
-            // The server of a toy is only for demonstration, so campaigns do not use it.
+            // A toy is a server that is only for demonstration, so runs do not use it.
             server: system.server.filter(|_| !system.is_toy),
         })
     };
@@ -72,7 +75,7 @@ pub fn is_manifest(path: &Path) -> bool {
     path.extension().is_some_and(|it| it == "toml") || path.join(manifest::FILE).is_file()
 }
 
-/// The model of a system, or a usage error that lists what else the system supports.
+/// Returns the model of a system. For a third-party system, the error suggests `run` instead.
 pub fn model(name: &str) -> anyhow::Result<Box<dyn registry::System>> {
     if let Some(entry) = find_entry(name) {
         return Ok(entry.model);
@@ -99,7 +102,8 @@ fn unknown_system(name: &str) -> String {
     }
 }
 
-/// The server for runs of a system, or a usage error that lists what else the system supports.
+/// Returns the server of a built-in system. If it has none, the error suggests a command that
+/// works.
 fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
     let Some(entry) = find_entry(name) else {
         let unknown = unknown_system(name);
@@ -110,8 +114,9 @@ fn find_server(name: &str) -> anyhow::Result<&'static BuiltIn> {
         );
     };
     if let Some(server) = entry.server {
-        // Some protocols need a series of fresh instances in a run, and have a special server for
-        // that.
+        // Some protocols do their work only once, such as a single election or consensus. That
+        // would be over before the first fault. So they have a special server, which starts one
+        // fresh instance of the protocol after another.
         let of_instances = registered::own_protocol(name).and_then(|it| it.instance_server);
         return Ok(of_instances.unwrap_or(server));
     }

@@ -1,5 +1,8 @@
-//! The ways in which a run treats nodes that were written for Maelstrom differently from other
-//! systems. `info` stores these *conventions* in the system's description.
+//! The special treatment of nodes that were written for Maelstrom, Jepsen's workbench for learning
+//! distributed systems: `tribunal run maelstrom --program ./node`.
+//!
+//! Such a node solves an exercise from Maelstrom's tutorial or a course, and promises less than a
+//! real server. The `Conventions` here keep a run from demanding more than the exercise does.
 
 use tribunal_adapter::settings::Settings;
 use tribunal_nemesis::FaultKind;
@@ -33,15 +36,19 @@ pub(super) fn conventions(settings: &Settings) -> anyhow::Result<Conventions> {
     Ok(Conventions {
         // Most of these nodes keep everything in memory, so a kill would prove nothing.
         default_faults: &[FaultKind::Pause, FaultKind::Partition],
-        // Some exercises need no messages, so that a partition cannot hurt.
+        // Some exercises, such as echo, need no messages between nodes. So a partition need not
+        // take effect.
         optional_faults: &[FaultKind::Partition],
+        // The values of these nodes are only numbers, so a compare-and-set cannot expect nil.
         unsupported_operations: &[CAS_FROM_NIL],
         // The followers of a key-value store need not pass requests on to their leader.
         workloads_with_standbys: &["register"],
         availability: availability.map(|text| parse_share(text)).transpose()?,
-        // The exercises state a rate, and count messages for each operation.
+        // An exercise states a rate, and limits the messages per operation at that rate. So a run
+        // must add no bursts or extra clients.
         has_fixed_load: true,
-        // Only the built-in Paxos, Raft, two-phase commit and Zab are.
+        // This would turn on the harsher defaults of the built-in Paxos, Raft, Zab and two-phase
+        // commit.
         is_main_protocol: false,
         counts_from_zero: settings.get("first-node").is_some_and(|name| name == "n0"),
         unused_flag_notes: unused_flags.split_terminator(',').map(why_unused).collect(),

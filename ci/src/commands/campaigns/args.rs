@@ -1,7 +1,9 @@
-//! The flags of the commands that start nodes. Every platform shows them in its help.
+//! The flags of `run`, `soak`, `crashes`, `replay` and `shrink`. The doc comments on the fields are
+//! their `--help`. Every platform shows that help, even if it cannot run the command.
 //!
-//! With a *swarm*, each run of a soak chooses its workload and faults at random. *Maintenance* is
-//! the system's own commands, such as a backup, which Tribunal executes during the load.
+//! A *campaign* is the options and scenarios of a run, from flags and from a campaign file. A
+//! `Plan` is a campaign with all its defaults filled in. *Maintenance* means the system's own
+//! commands, such as a backup, which Tribunal executes during the load.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -67,6 +69,8 @@ pub struct SoakArgs {
     pub swarm: bool,
 }
 
+// A soak groups its failed runs by the kind of failure, such as a stale read. With `Failed`, the
+// first few runs of a group keep all their files, and later runs only those that `replay` needs.
 /// The values of `soak --keep`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 enum KeepSoakRuns {
@@ -83,6 +87,10 @@ impl SoakArgs {
     }
 }
 
+// `crashes` records the system calls with which the nodes change their files during a short
+// workload. A *crash point* is a place between these calls, such as just before a sync. A *disk* is
+// one set of files that a crash there could leave. To *try* a disk, the command restarts the node
+// on it, and checks that no acknowledged write is lost.
 /// `tribunal crashes`.
 #[derive(Args, Debug)]
 pub struct CrashArgs {
@@ -206,7 +214,6 @@ impl CampaignArgs {
             // The argument names the campaign file, so the system comes from that file.
             flags.system = None;
         }
-        // Flags that choose faults replace the file's scenarios, which leaves `scenario` empty.
         Ok(flags.override_file(UserOptions::read(file)?))
     }
 
@@ -223,8 +230,11 @@ impl CampaignArgs {
     pub fn campaign(&self) -> anyhow::Result<Plan> {
         let options = self.options()?;
 
-        // A run that needs a network namespace starts this program again inside one. The first
-        // process has then already printed this note.
+        // `scenario_file` is set if the campaign file has scenarios. Flags that choose faults
+        // replace these, which leaves `scenario` empty.
+        //
+        // A run that needs a network namespace starts this program again inside one. Only the first
+        // of the two processes prints the note.
         if let Some(file) = &options.scenario_file
             && options.scenario.is_empty()
             && !is_inside()

@@ -1,8 +1,10 @@
-//! A check whose flags are resolved: its stages, in order, and their options.
+//! The work that the flags of `tribunal check` ask for: a list of stages, and their options.
 //!
-//! A *written* search is one that the system predefines. *Generated* searches get ever wider bounds
-//! from the check itself. A *seed* stands for one random simulation. A *part* is one shard of a
-//! check.
+//! The stages are made of three kinds of work:
+//!
+//! - Random simulations of larger clusters. The code calls each a *seed*.
+//! - The searches that the system *predefines*. Each is a `Profile`.
+//! - *Generated* searches, to which the check itself gives ever wider bounds.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -18,49 +20,56 @@ pub struct CheckRequest {
     /// The options of a search within the chosen bounds. The time limit is that of the whole check.
     pub options: CheckOptions,
     pub stages: Vec<Stage>,
-    /// The written searches of this part. Empty if generated searches replace them.
+    /// The predefined searches, or this shard's share of them. Empty if generated searches replace
+    /// them.
     pub profiles: Vec<Profile>,
-    /// The folder in which the written searches are saved.
+    /// The folder in which the predefined searches save their state, so that `--resume` can
+    /// continue them.
     pub checkpoints: Option<PathBuf>,
     pub shard: Option<Shard>,
     /// The time allowed for shortening the counterexample of a seed.
     pub shorten: Option<Time>,
     pub html: Option<PathBuf>,
-    /// True if this is the default check of the system without a seeded bug.
+    /// True if no flag restricts the check, and no seeded bug is turned on. Only then does a valid
+    /// report say how many seeded bugs this check is known to find.
     pub is_default: bool,
 }
 
-/// One stage of a check. It runs only if the earlier stages have left the verdict open.
+/// One stage of a check. A check has some of these, always in this order. A stage runs only if the
+/// earlier ones have left the verdict open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// Simulates this number of seeds. Seeds find most bugs within a second, whereas a search may
     /// take a minute.
     FirstSeeds(u64),
-    /// Runs the written searches. With `may_give_up`, a search that grows far beyond its usual size
-    /// is abandoned.
+    /// Runs the predefined searches. With `may_give_up`, a search that grows far beyond its usual
+    /// size is abandoned.
     Written { may_give_up: bool },
     /// Runs generated searches, until they have visited a fixed total of states.
     Generated,
     /// Simulates this number of seeds after the searches.
     LastSeeds(u64),
-    /// Checks that the goals were reached, if there are no written searches, which would do that
-    /// themselves. Any earlier stage may reach a goal, so this one comes after them. `are_all_due`
-    /// is false if the user's bounds may make some goals unreachable.
+    /// Checks that some earlier stage has reached each goal. Only a check without predefined
+    /// searches has this stage, because those check their goals themselves.
+    ///
+    /// The user's bounds may make some goals unreachable. `are_all_due` is then false, and a goal
+    /// is required only if some search was wide enough for it.
     Goals { are_all_due: bool },
-    /// Further seeds, for half of the time that the check may take.
+    /// Only with `--for`, whose value is `until`. Simulates further seeds, until all seeds together
+    /// have taken half of that time.
     MoreSeeds { until: Duration },
-    /// Further generated searches, until the check has taken this long.
+    /// Only with `--for`. Runs further generated searches, until the whole check has taken `until`.
     MoreSearches { until: Duration },
 }
 
-/// One of several parts of a check.
+/// This host's share of a check that `--shard` splits among several hosts.
 pub struct Shard {
-    /// The number of this part, counted from 1.
+    /// The number of this shard, counted from 1.
     pub number: usize,
     pub count: usize,
     /// The folder for its results.
     pub out: PathBuf,
-    /// The commands of the written searches of all parts.
+    /// The commands of the predefined searches of all shards.
     pub searches: Vec<String>,
 }
 
@@ -74,7 +83,7 @@ pub struct CheckCommand {
 }
 
 impl CheckRequest {
-    /// Returns the number of this part and the number of parts.
+    /// Returns the number of this shard, from 1, and the number of shards.
     pub fn part(&self) -> (usize, usize) {
         self.shard
             .as_ref()
@@ -91,7 +100,8 @@ impl CheckRequest {
 }
 
 impl CheckCommand {
-    /// The command that runs one written search, or the whole check if `search` is empty.
+    /// Returns the command that runs the predefined search with this name, or the whole check if
+    /// `search` is empty.
     pub fn line(&self, search: &str) -> String {
         let mut words = vec![self.model.command_line("check", search)];
         if let Some(count) = self.seeds.filter(|_| search.is_empty()) {

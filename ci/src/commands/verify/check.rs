@@ -1,8 +1,12 @@
 //! Finds the verdict of one reading of a history, for `tribunal verify`. The module `explain`
 //! diagnoses it afterwards.
 //!
-//! A *reading* is one way to interpret a file. Where calls have equal times (*ties*), the file does
-//! not prove their order, and its reader has to *guess* one.
+//! A `Reading` holds the flags that say how to interpret the file, and a *case* is the loaded
+//! history with its `Judge`, which says how to check it. `check` has an arm for each kind of judge.
+//! In addition, the user may have a checker of their *own*, and the worse verdict counts.
+//!
+//! Where calls have equal times (*ties*), the file does not prove their order, and its reader has
+//! to *guess* one. `check_guessed` is for such a history.
 
 use std::collections::BTreeSet;
 
@@ -32,9 +36,9 @@ pub struct Checked {
     pub report: FileReport,
     /// The result of the built-in history checker, if one ran.
     pub judged: Option<CheckerReport>,
+    /// The result of the user's own checker, if there is one.
     pub own_check: Option<Check>,
-    /// Set if the events are in a guessed order, but the verdict is for the order that their times
-    /// prove.
+    /// Set if the events are in a guessed order, but the checker has ignored the guess.
     pub ties: Option<TiedCheck>,
     /// A question about that order. The verdict assumes its first answer.
     pub question: Option<Question>,
@@ -48,6 +52,10 @@ pub struct TiedCheck {
     pub is_guess_right: Option<bool>,
     /// True if each key is valid and all keys have one order together; `None` if that was not
     /// decided.
+    ///
+    /// With ties, linearizability is not local. The tied calls of one process must keep their
+    /// order, even on different keys. So one key may need process 1 to be ahead of process 2, while
+    /// another key needs the reverse.
     pub do_keys_agree: Option<bool>,
     /// For an invalid history, the process whose own order of operations probably shows the
     /// violation.
@@ -70,12 +78,15 @@ impl Checked {
 pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow::Result<Checked> {
     let (report, mut judged) = (empty_report(&case), None);
     let report = match case.judge {
+        // A built-in checker, which is the usual case.
         Judge::History(checker) => {
             let judged = judged.insert(judge_history(&case, checker, reading, notice)?);
             summarize(&case, checker, judged, reading, report)
         }
         Judge::Detection => judge_detection(&case, reading, report)?,
+        // Only the user's checker, which runs below.
         Judge::OwnCheck => own::count_operations(&case, reading, report)?,
+        // Each operation is an execution of one of the user's tests.
         Judge::Tests => own::judge_executions(&case, reading, report)?,
         Judge::Properties => {
             let mut report = own::count_operations(&case, reading, report)?;
@@ -96,14 +107,15 @@ pub fn check(case: InputFile, reading: &Reading, notice: &EarlyNotice) -> anyhow
     })
 }
 
-/// Checks events that are in a guessed order by only the order that they prove, if their checker
-/// can. Otherwise works like [`check`].
+/// Checks a history whose order was guessed. The linearizability checker ignores the guess, and
+/// relies only on the times and on the order within each process. For any other checker, this works
+/// like [`check`].
 pub fn check_guessed(
     case: InputFile,
     reading: &Reading,
     notice: &EarlyNotice,
 ) -> anyhow::Result<Checked> {
-    // Only the search for an order can undo the guess. A user's checker gets the events as they
+    // `Checker::Order` is the linearizability checker. A user's checker gets the events as they
     // are, so it needs the usual check.
     let has_own_check = case.programs.is_some_and(OwnPrograms::has_check);
     let (Judge::History(checker @ Checker::Order(spec)), false) = (case.judge, has_own_check)

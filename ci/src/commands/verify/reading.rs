@@ -1,5 +1,8 @@
-//! A reading: one way for `verify` to read and check a history. It holds the user's flags, and the
-//! answers that are being tried for the file's open questions.
+//! A *reading*: one way for `verify` to read and check a history.
+//!
+//! The first reading holds the user's flags. An ambiguous file then raises *questions*, such as
+//! what a read of nil means. Each *answer* is a list of further flags, such as `--nil unknown`, and
+//! gives another reading. So a reading can always be printed as a command that the user can type.
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -24,33 +27,47 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// The default memory limit of the search, in bytes.
 const MEMORY: usize = 4 << 30;
 
-/// One way to read and check a history. The file decides whatever is `None`. The help of `verify`
-/// explains the fields.
+/// One way to read and check a history. The file decides whatever is `None`.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
+    /// The built-in checker, chosen by its specification, such as `cas-register`.
     pub spec: Option<Checker>,
+    /// The built-in checker, chosen by an isolation level instead.
     pub level: Option<Checker>,
+    /// The command of the user's own model.
     pub model: Option<String>,
+    /// The command of the user's own checker.
     pub check: Option<String>,
+    /// True to run the model and the checker that the folder of a run has kept.
     pub trust: bool,
+    /// For k-atomicity, the number of newest values that a read may return.
     pub staleness: Option<NonZeroUsize>,
     pub negative_balances: bool,
     pub engine: Option<Engine>,
 
     pub from: Option<Format>,
+    /// The meaning of a read of nil.
     pub nil: Option<Nil>,
     pub failed_cas: Option<FailedCas>,
+    /// The values that the keys held before the history.
     pub initial: Option<InitialArg>,
+    /// Says if the order of the lines is the real one, or that of their times.
     pub order: Option<RealOrder>,
-    /// The meanings of the file's words: its fields, operations, outcomes and repeated lines. The
-    /// user's flags and the answers to questions have the same form, so both are an `Answer`.
+    /// The meanings of the file's words, from `--field`, `--op`, `--outcome` and
+    /// `--repeated-lines`. The user's flags and the answers to questions have the same form, so
+    /// both are an `Answer`.
     pub words: Answer,
+    /// True to compare responses as they are written. Otherwise, if no response equals a written
+    /// value, the import tries to decode them, for example from base64.
     pub as_written: bool,
+    /// True if a transaction's reads do not see its own writes.
     pub own_writes_unseen: bool,
+    /// True to treat a text such as "1" as that number.
     pub as_numbers: bool,
 
     pub timeout: Option<Time>,
     pub memory_limit: Option<Size>,
+    /// The file for an order of the transactions that proves their isolation level.
     pub certificate: Option<PathBuf>,
 }
 
@@ -87,8 +104,11 @@ impl Reading {
         self.spec.or(self.level)
     }
 
-    /// Applies the flags about values, which override the header. Refuses flags that do not apply
-    /// to `judge`.
+    /// Applies the flags about values, which override the history's header, and returns `judge`
+    /// with the flags' options. Refuses flags that do not apply to `judge`.
+    ///
+    /// A `Judge` says how the history is checked. Usually it is `History`, with a built-in
+    /// `Checker`. The checker `Order` is linearizability with some specification.
     pub fn apply(&self, mut judge: Judge, history: &mut History) -> anyhow::Result<Judge> {
         let (checker, spec) = match judge {
             Judge::History(checker @ Checker::Order(spec)) => (Some(checker), Some(spec)),
@@ -129,6 +149,7 @@ impl Reading {
             let name = judge.name();
             refuse!("{misplaced}, but the history is checked as {name}");
         }
+
         // All flags fit, so apply them to the checker and to the history.
         match &mut judge {
             Judge::History(Checker::Weaker { staleness, .. }) => {
@@ -174,8 +195,8 @@ impl Reading {
         }
     }
 
-    /// Returns the options for the file's reader. Calls with equal times get a guessed order, which
-    /// keeps each session whole.
+    /// Returns the options for the file's reader. Where equal times leave the order of calls open,
+    /// the reader guesses one in which each client's calls stay in sequence.
     pub fn read_options(&self, path: &Path) -> ReadOptions {
         let mut options = ReadOptions {
             time: Some(self.time()),
@@ -187,10 +208,11 @@ impl Reading {
         self.words.choices.iter().for_each(|it| meanings.choose(it));
         meanings.ties = Some(Ties::Guessed);
         meanings.order = self.order;
-        // Values are literal if they are never decoded. Maelstrom's key-value nodes must return
-        // them exactly as they got them.
+        // Maelstrom's key-value nodes must return values exactly as they got them. So its tests are
+        // read as with `--as-written`.
         meanings.is_literal = self.as_written || JepsenTest::of_history(path).is_literal();
-        // The user's checker may compute with values, even if a built-in checker runs too.
+        // Fractions and large numbers usually become texts, since built-in checkers only compare
+        // them. But the user's checker may compute with them.
         if self.check.is_some() {
             meanings.keep_numbers();
         }

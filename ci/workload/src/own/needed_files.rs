@@ -1,5 +1,14 @@
-//! Finds the files that a workload's programs need: those that a command names, those that a shell
-//! script among them names, those that a model reports, and those that the manifest lists.
+//! Finds the files that a run must copy into its folder, so that its history can be checked again
+//! later or on another host.
+//!
+//! A manifest can name three programs for a workload: a model, a client and a checker. They run in
+//! the manifest's folder, which is `self.here`, and `{here}` in their commands. The needed files
+//! are:
+//!
+//! 1. those that a command names, such as `model.py`;
+//! 2. those that a shell script among them names;
+//! 3. those that the manifest lists in `files`;
+//! 4. those that a program itself reports, such as the modules that it has imported.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -18,8 +27,8 @@ const LISTED_FILES_MAX: usize = 1_000;
 const SCRIPT_BYTES_MAX: u64 = 1 << 16;
 
 impl OwnPrograms {
-    /// Checks that the entries of `files` in the manifest can be kept: each must exist, and have a
-    /// path relative to the manifest.
+    /// Checks that the entries of `files` in the manifest can be copied: each must exist, and have
+    /// a path relative to the manifest.
     pub(super) fn find_listed_files(&self, manifest: &Manifest) -> Result<(), String> {
         for path in self.listed_paths() {
             let what = if !path.exists() {
@@ -37,8 +46,9 @@ impl OwnPrograms {
         Ok(())
     }
 
-    /// Returns the needed files, relative to the folder of the programs. Only the beginning of a
-    /// path may have `..`. Within a listed folder, the subfolder that holds the `run` is left out.
+    /// Returns the needed files, relative to the manifest's folder. Only the beginning of a path
+    /// may have `..`. `run` is the folder of the run, which must not be copied into itself. So
+    /// within a listed folder, the subfolder that holds it is left out.
     pub(super) fn needed_files(&self, run: &Path) -> io::Result<BTreeSet<PathBuf>> {
         let mut files = BTreeSet::new();
         for word in self.command_words() {
@@ -55,6 +65,8 @@ impl OwnPrograms {
         }
         files.extend(listed.iter().filter_map(|file| self.relative_path(file)));
 
+        // A reported file may lie outside the manifest's folder, as an imported `../lib/prices.py`
+        // does. Its copy keeps that relative position, so that the copied program finds it.
         for file in self.reported_files().filter(|file| file.is_file()) {
             let relative = self.relative_path(file);
             files.extend(relative.or_else(|| self.path_over_ancestor(file)));
@@ -62,7 +74,8 @@ impl OwnPrograms {
         Ok(files)
     }
 
-    /// A file that a command names by its absolute path, and that does not exist.
+    /// Returns a file outside the manifest's folder that a command names by its absolute path, and
+    /// that does not exist. Such a file is never copied, so another host may lack it.
     pub(super) fn missing_outside_file(&self) -> Option<PathBuf> {
         let mut paths = self.command_words().map(PathBuf::from);
         paths.find(|path| path.is_absolute() && !path.starts_with(&self.here) && !path.exists())
@@ -106,7 +119,7 @@ impl OwnPrograms {
     }
 
     /// Adds the files that a script in `folder` mentions. Hidden files may hold secrets, so they
-    /// are kept only if the manifest lists them.
+    /// are copied only if the manifest lists them.
     fn add_mentioned(&self, script: &str, folder: &Path, files: &mut BTreeSet<PathBuf>) {
         for path in possible_paths(script).filter(|path| !is_hidden(path)) {
             self.add_named(&folder.join(path), files);
@@ -114,8 +127,8 @@ impl OwnPrograms {
         }
     }
 
-    /// Returns the path relative to the folder of the programs, or `None` if it does not go through
-    /// that folder. A command would not find the copy of any other file.
+    /// Returns the path relative to the manifest's folder, or `None` if it does not go through that
+    /// folder. A command names any other file by an absolute path, and so would never use its copy.
     fn relative_path(&self, path: &Path) -> Option<PathBuf> {
         let mut relative = PathBuf::new();
         for component in path.strip_prefix(&self.here).ok()?.components() {

@@ -1,5 +1,16 @@
-//! The lines of JSON that are exchanged with a model. `docs/reference/drivers-and-models.md`
-//! describes them.
+//! The lines of JSON that Tribunal exchanges with a user's model, which runs as a child process.
+//!
+//! After `hello`, the checker sends a `step` for each operation that it tries in some state. The
+//! model replies with every correct outcome, and remembers nothing:
+//!
+//! ```text
+//! > {"type":"step","state":3,"f":"add","value":2}
+//! < {"type":"step_ok","outcomes":[{"answer":5,"state":5}]}
+//! ```
+//!
+//! The program may also have a *client*, a function that generates the operations of a run.
+//! `visit`, `resume` and `leave` drive that. `docs/reference/drivers-and-models.md` describes all
+//! lines.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
@@ -19,7 +30,8 @@ pub enum Request<'a> {
     },
     Step {
         state: &'a RawValue,
-        /// The model's private form of the state, as it sent it. Tribunal only hands it back.
+        /// A text that the model sent with this state, if the state is hard to restore from its
+        /// JSON. Tribunal compares states by their JSON, and only hands this text back.
         #[serde(skip_serializing_if = "Option::is_none")]
         saved: Option<&'a str>,
         f: &'a str,
@@ -36,6 +48,8 @@ pub enum Request<'a> {
     Visit {
         visit: u64,
         seed: u64,
+        /// A name that differs in every visit, such as `c4`. The client can use it for unique
+        /// values.
         name: String,
     },
     /// Passes the response to a visit's last operation, or nil if it has none, and asks for the
@@ -87,6 +101,7 @@ pub struct Hello {
     /// The initial state, which may be nil.
     #[serde(default)]
     pub state: Json,
+    /// As in `Request::Step`.
     pub saved: Option<String>,
     /// True if the program has a client, and so answers `visit`.
     #[serde(default)]
@@ -99,6 +114,7 @@ pub struct Hello {
 #[derive(Deserialize)]
 pub struct ErrorLine {
     pub error: String,
+    /// The file and line in the user's program, such as `model.py:21`.
     pub place: Option<String>,
 }
 
@@ -116,6 +132,8 @@ impl std::fmt::Display for ErrorLine {
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum StepLine {
     StepOk {
+        /// Every correct result of the operation. There are several if the specification leaves the
+        /// system a choice, and none if the model rejects the response.
         outcomes: Vec<OutcomeLine>,
     },
     /// The model needs the part of the system's response at `path`, such as an id that the system
@@ -129,8 +147,10 @@ pub enum StepLine {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OutcomeLine {
+    /// The response that the system must give.
     #[serde(default)]
     answer: Value,
+    /// True if that response is a list whose elements may come in any order.
     #[serde(default)]
     unordered: bool,
     /// The new state, which is left out if the state stays the same. Nil is a state like any other.
@@ -176,6 +196,7 @@ pub enum VisitLine {
         f: String,
         #[serde(default)]
         value: Value,
+        /// The file and line at which the user's client generated the operation.
         place: Option<String>,
     },
     End,
