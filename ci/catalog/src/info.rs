@@ -1,4 +1,18 @@
-//! Everything that a run knows about a system before it starts.
+//! Turns the `SYSTEM` of a command such as `tribunal run SYSTEM` into a `SystemInfo`: everything
+//! that a run knows about the system before it starts. The word can be:
+//!
+//! - The path of the user's manifest, or of a Compose file.
+//! - The name of a *shipped* manifest, such as `etcd`. It describes a third-party server, and comes
+//!   with Tribunal.
+//! - The name of a *built-in* system, such as `raft`. Its server is compiled into this program, and
+//!   it has no manifest. A protocol that the user's Rust program adds to Tribunal is built in too.
+//!
+//! A manifest has either one table `[node]`, or a table `[service.NAME]` for each of several
+//! services. Named services are called a *stack*. `Manifest::says` has the parsed contents of the
+//! file.
+//!
+//! A manifest can also define workloads and kinds of fault, which are its *own* workloads and
+//! faults.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -31,7 +45,7 @@ use super::lookup::{self, faults_named};
 use super::{compose, find_entry, find_server, is_manifest, maelstrom, model};
 use crate::registered;
 
-/// The faults between two services.
+/// The faults on the connections from one service to another.
 const EDGE_FAULTS: [FaultKind; 3] = [
     FaultKind::LostAnswers,
     FaultKind::ClientCut,
@@ -46,14 +60,17 @@ pub struct SystemInfo {
     pub capabilities: &'static [Capability],
     /// The default workload.
     pub workload: &'static str,
-    /// The workloads for which the system's manifest has a table.
+    /// The workloads that the system's manifest defines or extends, each in a table
+    /// `[workload.NAME]`.
     pub own_workloads: Vec<&'static WorkloadInfo>,
+    /// The default number of nodes.
     pub nodes: u8,
+    /// The default kinds of fault.
     pub faults: Vec<FaultKind>,
     /// The faults that the system claims to survive. With several services, each has its own
     /// contract instead.
     pub contract: Contract,
-    /// The ways in which a run treats this system differently, although no manifest says so.
+    /// The special treatment that Maelstrom's nodes and the main built-in protocols get.
     pub conventions: Conventions,
     pub source: SystemSource,
     /// The services of the system's Compose file, if it has one.
@@ -89,11 +106,14 @@ pub fn find_with(
 ) -> anyhow::Result<SystemInfo> {
     let path = Path::new(system);
     let shipped = Manifest::shipped_with(system, chosen);
-    let is_ours = registered::has_server(system);
-    // Treat even a folder without a manifest as a path, so that the error names the missing file.
-    let is_place = path.join(manifest::FILE).is_file() || path.is_dir() && shipped.is_none();
-    // A built-in name takes precedence over a folder of the same name.
-    if Manifest::is_file(system) || !is_ours && is_place {
+    let is_built_in = registered::has_server(system);
+    // A bare word may be both a name and a folder. A built-in name always wins. The name of a
+    // shipped manifest loses to a folder that has a manifest. Any other folder counts as a path
+    // even without a manifest, so that the error names the missing file.
+    let has_manifest = path.join(manifest::FILE).is_file();
+    let is_users_folder = has_manifest || (path.is_dir() && shipped.is_none());
+    let is_spelled_as_path = Manifest::is_file(system);
+    if is_spelled_as_path || (is_users_folder && !is_built_in) {
         if let Some(composed) = compose::read(path, chosen, without)? {
             return Ok(SystemInfo {
                 containers: Some(composed.containers),
@@ -149,7 +169,9 @@ fn no_manifest_error(file: &Path) -> anyhow::Error {
 fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<SystemInfo> {
     let own_workloads = tribunal_workload::own::workloads_of(&manifest)?;
     let workload = default_workload(&manifest, &own_workloads)?;
-    // `says` holds the parsed contents of the manifest.
+
+    // Refuse unknown names. `spec` is either a queue's promise, such as `at-least-once`, or a
+    // consistency model.
     if let Some(name) = &manifest.says.level {
         lookup::level(name).map_err(|error| usage(manifest.mistake("level", error)))?;
     }
@@ -164,11 +186,11 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         _ => Conventions::default(),
     };
     // Check every service's contract. Only that of an unnamed `[node]` applies to the whole system.
-    let mut whole = Contract::default();
+    let mut system_contract = Contract::default();
     for service in manifest.says.services() {
-        let own = contract(&manifest, service)?;
+        let service_contract = contract(&manifest, service)?;
         if service.name.is_none() {
-            whole = own;
+            system_contract = service_contract;
         }
     }
 
@@ -179,7 +201,7 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
         own_workloads,
         nodes: lasting_nodes(&manifest),
         faults: default_faults(&manifest, &conventions)?,
-        contract: whole,
+        contract: system_contract,
         conventions,
         source: SystemSource::File(Arc::new(manifest)),
         containers: None,
@@ -190,15 +212,18 @@ fn from_manifest(manifest: Manifest, chosen: &Settings) -> anyhow::Result<System
 /// The number of nodes that run all the time.
 fn lasting_nodes(manifest: &Manifest) -> u8 {
     match manifest.says.stack() {
-        // Count the nodes with clients and the backends, but not the nodes that run once.
+        // Nodes are numbered by their duty: first those that serve clients, then the backends, and
+        // last the start-up jobs, which run only once. So count up to the last backend.
         Some(stack) => stack.count_through(Duty::Backend),
         None => manifest.says.nodes.count(),
     }
 }
 
+/// Chooses the workload for a run without `--workload`. Refuses a manifest whose operations fit
+/// none.
 fn default_workload(
     manifest: &Manifest,
-    own: &[&'static WorkloadInfo],
+    own_workloads: &[&'static WorkloadInfo],
 ) -> anyhow::Result<&'static WorkloadInfo> {
     if !manifest.says.client.has_driver() {
         return Ok(&TESTS_ONLY);
@@ -206,10 +231,14 @@ fn default_workload(
 
     let operations = &manifest.says.operations;
     // Prefer a workload that has a table in the manifest, because the user evidently wants to test
-    // it.
-    let own_operations = own.iter().find(|it| it.has_own_operations());
-    let checked = || own.iter().find(|it| it.is_supported_by(operations));
-    if let Some(workload) = own_operations.or_else(checked) {
+    // it. One that defines its operations comes before one that only extends a built-in workload.
+    let defined = own_workloads.iter().find(|it| it.has_own_operations());
+    let extended = || {
+        own_workloads
+            .iter()
+            .find(|it| it.is_supported_by(operations))
+    };
+    if let Some(workload) = defined.or_else(extended) {
         return Ok(workload);
     }
 
@@ -229,8 +258,8 @@ fn default_workload(
     let Some(workload) = fitting.first() else {
         // List only the workloads that need no further capability, since a driver can serve no
         // others.
-        let asked = |entry: &&WorkloadInfo| entry.needs.is_none();
-        let needs = WORKLOADS.iter().filter(asked);
+        let is_for_drivers = |entry: &&WorkloadInfo| entry.needs.is_none();
+        let needs = WORKLOADS.iter().filter(is_for_drivers);
         let needs = needs.map(|it| format!("{} ({})", it.name, joined(it.required_ops(), ", ")));
         refuse!(
             "{}: no workload uses only its operations, {}; the workloads use: {}. For other operations, write a \
@@ -272,9 +301,10 @@ fn default_faults(
     Ok(faults)
 }
 
-/// Expands the contract of a service into single faults. A *package* is a name for several kinds of
-/// fault, such as `packet`. The limit of a package applies to all its faults, and the limit of
-/// `kill` to all faults that end nodes, unless they are listed themselves.
+/// Returns the contract of a service, with a limit for each single kind of fault under `stands`.
+///
+/// A manifest can give one limit to a group of kinds, such as `packet`. The limit of `kill` also
+/// covers all other faults that end a process. A kind that is listed by itself keeps its own limit.
 fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contract> {
     let declared = service.contract;
     let mut contract = declared.clone();
@@ -299,7 +329,11 @@ fn contract(manifest: &Manifest, service: Service<'_>) -> anyhow::Result<Contrac
     Ok(contract)
 }
 
-/// Returns the faults that a manifest adds, and declares them so that `--faults` accepts them.
+/// Returns the faults that a manifest defines under `[fault.NAME]`, and declares them so that
+/// `--faults` accepts them.
+///
+/// Refuses a name that already has a meaning there: a built-in kind, the `none` of `--faults none`,
+/// or `upgrade` if the manifest also has the table `[upgrade]`.
 fn own_faults(manifest: &Manifest) -> anyhow::Result<Vec<FaultKind>> {
     let can_upgrade = manifest.capabilities().contains(&Capability::Upgrade);
     let is_upgrade = |name| name == FaultKind::Upgrade.name() && can_upgrade;
@@ -408,7 +442,10 @@ impl SystemInfo {
     }
 
     fn built_in(server: &'static BuiltIn) -> SystemInfo {
-        let own_workload = registered::own_protocol(server.name).and_then(|it| custom::entry(&it));
+        // A system that implements the trait `Protocol` can have a workload that is generated from
+        // its calls.
+        let protocol_workload =
+            registered::own_protocol(server.name).and_then(|it| custom::entry(&it));
         let assumptions = server.assumptions();
         let (mut faults, mut contract) = (FaultKind::DEFAULT.to_vec(), Contract::default());
         // A protocol that assumes no crashes gets no faults that end nodes, and claims to survive
@@ -424,7 +461,7 @@ impl SystemInfo {
         SystemInfo {
             name: server.name.to_owned(),
             capabilities: server.capabilities,
-            workload: own_workload.map_or(server.workload, |it| it.name),
+            workload: protocol_workload.map_or(server.workload, |it| it.name),
             own_workloads: Vec::new(),
             // A run has five nodes by default, or the nearest number that the protocol allows.
             nodes: assumptions.size_near(5),
@@ -437,7 +474,8 @@ impl SystemInfo {
         }
     }
 
-    /// The system's protocol and the server of its runs, if it is written with `Protocol`.
+    /// The system's protocol and the server of its runs, if it implements the trait `Protocol`. The
+    /// protocols of users do, and so do some of Tribunal's. `is_users_protocol` tells them apart.
     pub fn own_protocol(&self) -> Option<(Registration, &'static BuiltIn)> {
         let SystemSource::BuiltIn(server) = self.source else {
             return None;
@@ -453,9 +491,9 @@ impl SystemInfo {
 
     /// The assumptions that a verdict on this system relies on, each in a few words.
     pub fn assumptions(&self) -> Vec<String> {
-        // The built-in systems assume nothing that their runs rely on.
-        let own = find_entry(&self.name).filter(|_| self.is_users_protocol());
-        own.map_or_else(Vec::new, |it| it.model.assumptions())
+        // Tribunal's own systems assume nothing that their runs rely on.
+        let entry = find_entry(&self.name).filter(|_| self.is_users_protocol());
+        entry.map_or_else(Vec::new, |it| it.model.assumptions())
     }
 
     pub fn manifest(&self) -> Option<&Manifest> {
@@ -486,6 +524,7 @@ impl SystemInfo {
 
     /// Describes one service as a system of its own, with its contract and its capabilities.
     pub fn of_service(&self, service: &StackService) -> SystemInfo {
+        // The unnamed service of a `[node]` or a built-in system is the whole system already.
         if service.own_name().is_none() {
             return self.clone();
         }
@@ -497,10 +536,10 @@ impl SystemInfo {
             ..self.clone()
         };
         if let Some(manifest) = self.manifest() {
-            let own = manifest.says.service_of(*service.nodes().start());
-            alone.capabilities = Manifest::capabilities_of(&[own]);
+            let described = manifest.says.service_of(*service.nodes().start());
+            alone.capabilities = Manifest::capabilities_of(&[described]);
             // Any mistake in the contract was refused when the manifest was read.
-            alone.contract = contract(manifest, own).unwrap_or_default();
+            alone.contract = contract(manifest, described).unwrap_or_default();
         }
         alone
     }
@@ -546,7 +585,8 @@ impl SystemInfo {
         self.containers.as_ref()?.service(service?)
     }
 
-    /// Returns whether one of the system's images has test templates for Antithesis.
+    /// Returns whether one of the system's images has test commands for the testing service
+    /// Antithesis.
     pub fn has_templates(&self) -> bool {
         self.containers
             .as_ref()
@@ -605,7 +645,9 @@ impl SystemInfo {
         self.manifest().is_none()
     }
 
-    /// Returns whether all nodes use the same ports, so that each needs its own address.
+    /// Returns whether all nodes use the same ports, so that each needs its own address. That holds
+    /// for every local program of a manifest, because a manifest has one list of `ports` for all
+    /// nodes of a service.
     pub fn shares_ports(&self) -> bool {
         self.programs().next().is_some()
     }
@@ -633,10 +675,11 @@ impl SystemInfo {
         let SystemSource::BuiltIn(server) = self.source else {
             return away.len() <= self.contract.serves_without.of(nodes.into());
         };
-        // Ask the system's model, so that runs and simulations check the same claim.
-        let own = find_entry(&self.name);
+        // Ask the model checker's version of the protocol, so that runs and simulations check the
+        // same claim. `as_model` has the settings that make that version match the server.
+        let entry = find_entry(&self.name);
         let away: Vec<NodeId> = away.iter().copied().map(NodeId).collect();
-        own.is_some_and(|own| own.model.does_without(nodes, &away, server.as_model))
+        entry.is_some_and(|entry| entry.model.does_without(nodes, &away, server.as_model))
     }
 
     /// Refuses settings with which a cluster of this size would not start.
@@ -651,7 +694,7 @@ impl SystemInfo {
         checked.map_err(|why| usage(format!("--set: {why}")))
     }
 
-    /// Returns whether all nodes run elsewhere.
+    /// Returns whether all nodes run on other hosts.
     pub fn is_remote(&self) -> bool {
         !self.is_built_in() && self.services().all(Service::is_remote)
     }
@@ -663,6 +706,7 @@ impl SystemInfo {
             (FaultKind::Terminate | FaultKind::Upgrade, Some(Placement::Remote(remote))) => {
                 remote.commands.stop.is_some() && remote.commands.start.is_some()
             }
+            // The default faults of remote nodes are those that have a command.
             (_, Some(Placement::Remote(_))) => self.faults.contains(&fault),
             _ => true,
         }
@@ -684,14 +728,15 @@ impl SystemInfo {
         own
     }
 
-    /// The default trigger points for `crash-at`. An empty list means any output.
+    /// The default places for the fault `crash-at`, which crashes a node just after an *output*: a
+    /// message, a response or a write to disk. An empty list means any output.
     pub fn crash_points(&self) -> Vec<CrashChoice> {
         let mut outputs = CrashChoice::any();
-        // Only a user's own protocol gets a list. Leave out the *early* outputs, which overtake a
-        // write to disk. Few protocols that users write have them, so a fault would wait for them
-        // in vain.
-        let is_own = registered::own_protocol(&self.name).is_some();
-        outputs.retain(|choice| is_own && !choice.output.after.is_early());
+        // Only a system that implements `Protocol` gets a list, which leaves out the *early*
+        // outputs. These are sent while an earlier write is still on its way to the disk. Few
+        // protocols that users write have them, so a fault would wait for them in vain.
+        let implements_protocol = registered::own_protocol(&self.name).is_some();
+        outputs.retain(|choice| implements_protocol && !choice.output.after.is_early());
         outputs
     }
 
@@ -718,7 +763,7 @@ impl SystemInfo {
         if workload.needs.is_some() {
             return ", which no driver can serve".to_owned();
         }
-        let is_missing = |f: &&str| !manifest.says.operations.iter().any(|own| own == f);
+        let is_missing = |f: &&str| !manifest.says.operations.iter().any(|listed| listed == f);
         let missing: Vec<&str> = workload.required_ops().filter(is_missing).collect();
         match missing.is_empty() {
             true => String::new(),
@@ -736,6 +781,8 @@ impl SystemInfo {
             // Earlier versions gave a protocol the built-in workload of its name, and their saved
             // runs still name it.
             None if self.is_users_protocol() && workload.name == self.name => true,
+            // A built-in system supports the workloads on the same kind of object as its default,
+            // such as registers.
             None => tribunal_workload::named(self.workload)
                 .is_some_and(|it| it.object == workload.object),
         }

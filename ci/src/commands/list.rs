@@ -1,4 +1,7 @@
 //! `tribunal list`: prints the names that flags accept, from the same registries that resolve them.
+//!
+//! A built-in system has two forms. Its `model` is the cluster that `check` searches and `simulate`
+//! simulates. Its `server`, if it has one, is the program that `run` starts as real processes.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -21,6 +24,8 @@ use tribunal_terminal::output::{self, Detail, ItemList, OutputFormat, joined};
 
 use super::check::show;
 
+/// The end of `list --help`. In `check --host atomic`, a disk write is instant. With `--host
+/// staged`, it takes a separate step, so that a crash can come first.
 const LEGEND: &str = "\
 Each item of `list bugs` has these parts:
   [...]      `atomic` and `staged` if `check` finds it with this --host,
@@ -34,6 +39,13 @@ Each item of `list bugs` has these parts:
 
 In `list settings`, a setting of `check` has its values in the usual searches.
 A setting of a built-in server has its default in parentheses.";
+
+/// The limits on the columns of the text output. A longer name pushes its description to the right.
+const NAME_WIDTH_MAX: usize = 44;
+const DESCRIPTION_WIDTH_MIN: usize = 30;
+
+/// The spaces in each line: one before the name, and two after it.
+const PADDING: usize = 3;
 
 /// `tribunal list`.
 #[derive(Args, Debug)]
@@ -85,8 +97,9 @@ struct ListItem {
     /// The system that the item belongs to.
     #[serde(skip)]
     system: Option<String>,
-    /// The tags in brackets after the description: the commands that support the item, and for a
-    /// seeded bug the values of `check --host` that find it.
+    /// The ways in which the item's protocol can be executed, which have nothing to do with
+    /// computers. For a system, these are `check`, `simulate` and `run`. For a seeded bug, they are
+    /// the ways that find it, as `LEGEND` explains. The text has them in brackets.
     #[serde(skip)]
     hosts: Vec<&'static str>,
     /// The lines that follow the description in the text output.
@@ -225,11 +238,11 @@ fn shipped_manifests() -> impl Iterator<Item = Manifest> {
 }
 
 fn shipped_items() -> impl Iterator<Item = ListItem> {
-    shipped_manifests().map(|Manifest { says, .. }| {
-        let needs = says.client_service().needs;
+    shipped_manifests().map(|Manifest { says: manifest, .. }| {
+        let needs = manifest.client_service().needs;
         let more = json!({ "check": false, "simulate": false, "run": true, "needs": needs });
-        let about = format!("{} [{needs}]", says.about);
-        item("system", &says.name.0, &about, more).with_hosts(["run"])
+        let about = format!("{} [{needs}]", manifest.about);
+        item("system", &manifest.name.0, &about, more).with_hosts(["run"])
     })
 }
 
@@ -269,15 +282,19 @@ fn bug_item(model: &dyn System, bug: &Bug) -> ListItem {
 
 /// Returns the command that exposes a seeded bug on real processes, if any does.
 fn command_for_real_processes(model: &dyn System, bug: &Bug) -> Option<&'static str> {
-    if bug.hosts.contains(&"run") {
+    // `hosts` lists the ways to find the bug: `run`, `simulate`, and the values of `check --host`.
+    let found_by = bug.hosts;
+    if found_by.contains(&"run") {
         return Some("run");
     }
 
-    // A bug that only simulations find shows after the faults, and a replay ends before that phase.
-    let has_path = bug.hosts.iter().any(|host| *host != "simulate");
-    // A model has no configuration for a node if no process can follow its paths.
+    // `replay` needs a counterexample that ends in the violation. A bug that only simulations find
+    // has none: it shows while the simulation waits after its last fault, and a replay stops
+    // earlier.
+    let is_found_by_check = found_by.iter().any(|way| *way != "simulate");
+    // Real processes also need the configuration of their node, which only some models can give.
     let config = model.config(&model.default_bounds(), None, NodeId(1));
-    if has_path && config.is_some() {
+    if is_found_by_check && config.is_some() {
         Some("replay")
     } else {
         None
@@ -334,7 +351,7 @@ fn setting_item(system: &str, command: &str, name: &str, about: &str) -> ListIte
     item("setting", name, &about, more).of_system(system)
 }
 
-/// A setting of a model, with its values in the usual searches.
+/// Lists a setting of a model, with the values that it has in the predefined searches (*profiles*).
 fn check_setting_item(model: &dyn System, setting: &Setting) -> ListItem {
     let profiles = model.profiles();
     let usual: BTreeSet<u8> = profiles
@@ -351,14 +368,14 @@ fn shipped_settings() -> impl Iterator<Item = ListItem> {
     shipped_manifests().flat_map(|manifest| manifest_setting_items(&manifest))
 }
 
-/// The settings of a manifest, each with its default and the values in `[vary]`.
-fn manifest_setting_items(Manifest { says, .. }: &Manifest) -> Vec<ListItem> {
+/// Lists the settings of a manifest, each with its default and the values that a soak also tries.
+fn manifest_setting_items(Manifest { says: manifest, .. }: &Manifest) -> Vec<ListItem> {
     let mut items = Vec::new();
-    for (name, default) in &says.settings {
+    for (name, default) in &manifest.settings {
         let about = format!("default: {default}");
-        let mut listed = setting_item(&says.name.0, "run", name, &about);
+        let mut listed = setting_item(&manifest.name.0, "run", name, &about);
 
-        if let Some(values) = says.vary.get(name) {
+        if let Some(values) = manifest.vary.get(name) {
             listed.more["vary"] = json!(values.0);
             listed = listed.with_fact(format!("a soak also tries: {}", values.0.join(" or ")));
         }
@@ -402,12 +419,12 @@ fn adapter_items() -> Vec<ListItem> {
 
 /// Shows the systems in full, and only the size of each other list.
 fn overview(lists: &[(ListKind, Vec<ListItem>)]) -> String {
-    let (systems, others) = lists.split_first().expect("there are lists");
+    let ((_, systems), others) = lists.split_first().expect("there are lists");
     let line = |(what, items): &(ListKind, Vec<ListItem>)| {
         format!(" {:11} {:4}  tribunal list {0}", what.title(), items.len())
     };
     let others = joined(others.iter().map(line), "\n");
-    format!("{}\n\n{others}", table(&systems.1, Detail::Summary))
+    format!("{}\n\n{others}", table(systems, Detail::Summary))
 }
 
 fn table(items: &[ListItem], detail: Detail) -> String {
@@ -415,16 +432,19 @@ fn table(items: &[ListItem], detail: Detail) -> String {
         return "none".to_owned();
     }
     let names = items.iter().map(|item| item.name.chars().count());
-    let name_width = names.max().unwrap_or(0).min(44);
-    // The width that is left for the description.
-    let beside = output::width().saturating_sub(name_width + 3).max(30);
+    let name_width = names.max().unwrap_or(0).min(NAME_WIDTH_MAX);
+    let description_width = output::width()
+        .saturating_sub(name_width + PADDING)
+        .max(DESCRIPTION_WIDTH_MIN);
     let is_terminal = output::Screen::of_stdout().is_some();
 
     let lines = items.iter().flat_map(|item| {
         let parts = parts(item, detail);
         // In a pipe, each item is one line.
         let texts: Vec<String> = if is_terminal {
-            let wrapped = parts.iter().map(|part| output::wrap_line(part, beside));
+            let wrapped = parts
+                .iter()
+                .map(|part| output::wrap_line(part, description_width));
             wrapped.flatten().collect()
         } else {
             vec![parts.join("; ")]

@@ -2,7 +2,14 @@
 //! JUnit file.
 //!
 //! `--shard` splits a suite, a soak or a check into *parts*. Each part leaves a [`ShardResult`] in
-//! its folder. Its field `shard` holds the part's number, from 1, and the number of parts.
+//! its folder, in which:
+//!
+//! - `of` is the command that was split, such as `soak raft --seed 7`;
+//! - `plan` is a digest of that command's options, entries or searches;
+//! - `shard` is the part's number, from 1, and the number of parts.
+//!
+//! The merged verdict is the worst of all parts. A part that is missing or unfinished makes it at
+//! least unknown.
 //!
 //! A soak also leaves a *memory*: a file with what it has learnt about a system's trigger points
 //! (*moments*).
@@ -78,7 +85,8 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
     let folders = parts.iter().filter_map(|(file, _)| file.parent());
     let memories = join_memories(folders.collect(), &mut problems);
 
-    // Parts with another plan do not belong together, even if the command is the same.
+    // Group the parts by their command. Equal commands with different digests stay apart, as when a
+    // suite's file has changed.
     let mut splits: BTreeMap<(String, String), Vec<ShardFile>> = BTreeMap::new();
     for (file, part) in parts {
         let key = (part.of.clone(), part.plan.clone());
@@ -92,10 +100,13 @@ pub fn run(args: &MergeArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         page: out.join("merged.html"),
         junit: out.join("merged.xml"),
     };
-    for ((of, _), mut parts) in splits {
-        parts.sort_by_key(|(_, part)| (part.shard.1, part.shard.0));
-        let problems = problems_of(&of, &parts);
-        merged.add_split(of, parts, problems.is_empty());
+    for ((command, _), mut parts) in splits {
+        parts.sort_by_key(|(_, part)| {
+            let (number, count) = part.shard;
+            (count, number)
+        });
+        let problems = problems_of(&command, &parts);
+        merged.add_split(command, parts, problems.is_empty());
         merged.problems.extend(problems);
     }
     let (mut verdict, mut reason) = merged.summary.verdict();
@@ -190,19 +201,25 @@ fn problems_of(of: &str, parts: &[ShardFile]) -> Vec<String> {
         }
     }
     // Together, the parts must have a result row for each entry of a suite, or each search of a
-    // check. `pieces` is the number of those, or 0 if some need no row.
-    let named = parts.iter().flat_map(|(_, part)| part.summary.rows());
-    let named = named.count();
-    let all = parts.iter().map(|(_, part)| part.pieces).min();
-    if let Some(all) = all.filter(|all| problems.is_empty() && *all != 0 && *all != named) {
+    // check. Each part gives the expected number in `pieces`. A part has 0 there if rows may be
+    // missing, as in a soak or after a violation, and then the rows are not counted.
+    let rows = parts
+        .iter()
+        .flat_map(|(_, part)| part.summary.rows())
+        .count();
+    let expected = parts.iter().map(|(_, part)| part.pieces).min().unwrap_or(0);
+    if problems.is_empty() && expected != 0 && expected != rows {
         problems.push(format!(
-            "the parts of {of} have {named} of its {all} entries"
+            "the parts of {of} have {rows} of its {expected} entries"
         ));
     }
     problems
 }
 
-/// Adds the violations from earlier starts of a part that its last start did not find again.
+/// Adds the violations of earlier starts to a part's summary, unless it already has them.
+///
+/// A CI scheduler starts a part again when its host is lost. The new start need not find the same
+/// violations, so the part's file keeps the earlier ones too.
 fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     let file = output::shell_path(file);
     for mut group in std::mem::take(&mut part.earlier_violations) {
@@ -223,8 +240,8 @@ fn add_earlier_violations(part: &mut ShardResult, file: &Path) {
     }
 }
 
-/// Returns the command that runs a missing part. It writes next to `file`, which holds another part
-/// of the same plan.
+/// Returns the command that runs a missing part. The command writes next to `file`, which holds
+/// another part of the same split.
 fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> String {
     let folder = file.parent().filter(|it| *it != Path::new(""));
     let out = output::shell_path(folder.unwrap_or(Path::new(".")));
@@ -248,20 +265,27 @@ fn command_for((number, count): (usize, usize), (file, other): &ShardFile) -> St
 }
 
 impl MergeReport {
-    /// Adds the parts of one command. `is_whole` is true if there are no problems with them.
-    fn add_split(&mut self, of: String, parts: Vec<ShardFile>, is_whole: bool) {
+    /// Adds the parts of one command. `has_all_parts` is true if none is missing, unfinished or
+    /// duplicated.
+    ///
+    /// Some things must happen in only one of the parts, so only `merge` can find them missing: a
+    /// client request and each goal in a check, and each kind of fault and each assertion in a
+    /// soak.
+    fn add_split(&mut self, of: String, parts: Vec<ShardFile>, has_all_parts: bool) {
         let mut split = SplitCommand {
             of,
             began_unix_ms: u64::MAX,
             ..SplitCommand::default()
         };
-        // A goal or a kind of fault is missed only if every part missed it.
-        let missed = parts.iter().map(|(_, part)| &part.missed).cloned();
-        let missed = missed.reduce(|one, other| &one & &other);
-        // `Some(false)` if searches allowed client requests, but none made any.
+        // The goals of a check, or the kinds of fault of a soak.
+        let missed_by_each = parts.iter().map(|(_, part)| &part.missed).cloned();
+        let missed_by_all = missed_by_each.reduce(|one, other| &one & &other);
+        // `None` if no search allowed client requests.
         let has_requests = parts.iter().filter_map(|(_, part)| part.has_requests).max();
+        let lacks_requests = has_requests == Some(false);
         let is_check = parts.iter().any(|(_, part)| part.states > 0);
         split.states = is_check.then(|| parts.iter().map(|(_, part)| part.states).sum());
+
         let mut assertions = Vec::new();
         for (file, mut part) in parts {
             add_earlier_violations(&mut part, &file);
@@ -275,41 +299,59 @@ impl MergeReport {
             split.verdicts.add(part.summary.verdicts);
             self.summary.merge(part.summary);
         }
-        // Report what was missed only if all parts are present and valid. Otherwise a missing
-        // search or run might have reached it.
-        let is_valid = is_whole && split.verdicts.total() == split.verdicts.valid;
-        // Without any request, the check has tested too little. Report only that, and not the goals
-        // that it missed as a result.
-        let lacks_requests = has_requests == Some(false);
-        let missed = match lacks_requests {
-            true => Some(BTreeSet::from(["a node takes a request".to_owned()])),
-            false => missed,
-        };
-        let (kind, verdict) = match is_check {
-            true if lacks_requests => ("this happened in no search", Conclusion::Unknown),
-            true => ("a goal was never reached", Conclusion::Invalid),
-            false => ("a kind of fault never took effect", Conclusion::Unknown),
-        };
-        let missed = missed.into_iter().flatten().map(|name| (kind, name));
-        // Only soaks total their assertions, so `verdict` is unknown for an unmet one.
-        let unmet = assertions.iter().filter(|it| it.runs == 0);
-        let unmet = unmet.map(|it| ("an assertion was never met", it.to_string()));
-        for (kind, missed) in missed.chain(unmet).filter(|_| is_valid) {
-            *split.verdicts.count_mut(verdict) += 1;
-            self.summary.add_group(FailureGroup {
-                system: split.of.clone(),
-                kind: kind.to_owned(),
-                verdict,
-                runs: vec![ResultRow {
-                    why: format!("{kind}: {missed}"),
-                    name: missed,
-                    replay: format!("{} {}", program::name(), split.of),
-                    began_unix_ms: split.began_unix_ms,
-                    ..ResultRow::default()
-                }],
-            });
+
+        // Report what was missed only if all parts are present and valid. Otherwise a search or a
+        // run that did not take place might have reached it.
+        let is_valid = has_all_parts && split.verdicts.total() == split.verdicts.valid;
+        if is_valid {
+            let (kind, verdict) = match is_check {
+                true if lacks_requests => ("this happened in no search", Conclusion::Unknown),
+                true => ("a goal was never reached", Conclusion::Invalid),
+                false => ("a kind of fault never took effect", Conclusion::Unknown),
+            };
+            // Without any request, the check has tested too little. Report only that, and not the
+            // goals that it missed as a result.
+            let missed = match lacks_requests {
+                true => Some(BTreeSet::from(["a node takes a request".to_owned()])),
+                false => missed_by_all,
+            };
+            for name in missed.into_iter().flatten() {
+                self.add_miss(&mut split, kind, name, verdict);
+            }
+            // Only soaks have assertions, so `verdict` is unknown here.
+            for unmet in assertions.iter().filter(|it| it.runs == 0) {
+                self.add_miss(
+                    &mut split,
+                    "an assertion was never met",
+                    unmet.to_string(),
+                    verdict,
+                );
+            }
         }
         self.splits.push(split);
+    }
+
+    /// Adds a failed result for something that happened in no part of `split`.
+    fn add_miss(
+        &mut self,
+        split: &mut SplitCommand,
+        kind: &str,
+        name: String,
+        verdict: Conclusion,
+    ) {
+        *split.verdicts.count_mut(verdict) += 1;
+        self.summary.add_group(FailureGroup {
+            system: split.of.clone(),
+            kind: kind.to_owned(),
+            verdict,
+            runs: vec![ResultRow {
+                why: format!("{kind}: {name}"),
+                name,
+                replay: format!("{} {}", program::name(), split.of),
+                began_unix_ms: split.began_unix_ms,
+                ..ResultRow::default()
+            }],
+        });
     }
 
     fn heading(&self, verdict: Conclusion) -> String {

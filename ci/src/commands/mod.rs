@@ -242,22 +242,24 @@ impl Cli {
         let index = command_index(&words);
         maelstrom::translate(&mut words, index);
         respell_keep_all(&mut words, index);
-        let runs = |command: &OsString| ["run", "soak", "up"].iter().any(|it| command == it);
-        if words.get(index).is_some_and(runs) {
+        let takes_faults =
+            |command: &OsString| ["run", "soak", "up"].iter().any(|it| command == it);
+        if words.get(index).is_some_and(takes_faults) {
             // A manifest may define faults of its own. `--faults` must know their names before it
             // is parsed.
             tribunal_catalog::declare_faults(words[index + 1..].iter().map(OsString::as_os_str));
         }
         // Allow values that begin with a hyphen only if a negative number was typed. Otherwise a
         // flag that lacks its value would consume the next flag.
-        let negative = words.iter().any(|word| is_negative(word));
+        let has_negative_number = words.iter().any(|word| is_negative(word));
         let is_quantity = |arg: &clap::Arg| {
             let name = arg.get_value_names().and_then(|names| names.first());
             name.is_some_and(|name| QUANTITIES.contains(&name.as_str()))
         };
         let command = help::lay_out(Cli::command(), &words).mut_subcommands(|command| {
             command.mut_args(|arg| {
-                let takes_any = arg.is_allow_hyphen_values_set() || is_quantity(&arg) && negative;
+                let takes_any =
+                    arg.is_allow_hyphen_values_set() || is_quantity(&arg) && has_negative_number;
                 arg.allow_hyphen_values(takes_any)
             })
         });
@@ -270,9 +272,10 @@ impl Cli {
         let CliCommand::Run(args) = &self.command else {
             return None;
         };
-        let campaign = args.common.campaign();
-        let drawn = campaign.and_then(|campaign| campaign.load_schedule());
-        drawn.err().map(|error| format!("{error:#}"))
+        // Some mistakes show only when the faults are read from their file, or generated.
+        let plan = args.common.campaign();
+        let faults = plan.and_then(|plan| plan.load_schedule());
+        faults.err().map(|error| format!("{error:#}"))
     }
 
     fn run(self) -> anyhow::Result<Conclusion> {
@@ -334,8 +337,10 @@ fn respell_keep_all(words: &mut [OsString], command_index: usize) {
 }
 
 /// Replaces clap's suggestions with ours: for `version`, clap suggests `verify`.
-fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::Error {
-    let (typed, proposed) = match error.kind() {
+fn with_suggestion(mut error: clap::Error, command_name: Option<&OsString>) -> clap::Error {
+    // A clap error holds its details by key. These are the keys of the wrong word and of its
+    // suggestion.
+    let (typed_key, suggestion_key) = match error.kind() {
         ErrorKind::InvalidSubcommand => (
             ContextKind::InvalidSubcommand,
             ContextKind::SuggestedSubcommand,
@@ -344,30 +349,33 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
         ErrorKind::InvalidValue => (ContextKind::InvalidValue, ContextKind::SuggestedValue),
         _ => return error,
     };
-    // Collect the candidates: the flag's valid values, or else the command's subcommands and flags.
+
     let mut cli = Cli::command();
     cli.build();
-    let command = command.and_then(|command| cli.find_subcommand(command));
-    let command = command.unwrap_or(&cli);
-    let shown = command.get_subcommands().filter(|it| !it.is_hide_set());
-    let flags = command.get_arguments().filter_map(clap::Arg::get_long);
-    let flags = flags.map(|flag| format!("--{flag}"));
-    let known = shown.map(|command| command.get_name().to_owned());
-    let known = match error.get(ContextKind::ValidValue) {
+    let subcommand = command_name.and_then(|name| cli.find_subcommand(name));
+    let command = subcommand.unwrap_or(&cli);
+
+    let candidates = match error.get(ContextKind::ValidValue) {
         Some(ContextValue::Strings(values)) => values.clone(),
-        _ => known.chain(flags).collect(),
+        _ => subcommands_and_flags(command),
     };
-    let near = error.get(typed).and_then(|typed| {
+    let suggestion = error.get(typed_key).and_then(|typed| {
         let typed = typed.to_string();
+        // Suggest a flag only for a flag.
         let is_alike = |it: &&str| it.starts_with("--") == typed.starts_with("--");
-        let known: Vec<&str> = known.iter().map(String::as_str).filter(is_alike).collect();
-        flag_for_same_idea(&typed, &known).or_else(|| did_you_mean(&typed, &known))
+        let alike: Vec<&str> = candidates
+            .iter()
+            .map(String::as_str)
+            .filter(is_alike)
+            .collect();
+        flag_for_same_idea(&typed, &alike).or_else(|| did_you_mean(&typed, &alike))
     });
-    for kind in [proposed, ContextKind::Suggested, ContextKind::Usage] {
-        error.remove(kind);
+
+    for key in [suggestion_key, ContextKind::Suggested, ContextKind::Usage] {
+        error.remove(key);
     }
-    if let Some(near) = near {
-        error.insert(proposed, ContextValue::String(near.to_owned()));
+    if let Some(suggestion) = suggestion {
+        error.insert(suggestion_key, ContextValue::String(suggestion.to_owned()));
     } else if is_test_without_dashes(&error, command) {
         let tip = "if that is your test, put `--` before it";
         error.insert(
@@ -376,6 +384,14 @@ fn with_suggestion(mut error: clap::Error, command: Option<&OsString>) -> clap::
         );
     }
     error
+}
+
+/// Returns the names of a command's visible subcommands, and its long flags.
+fn subcommands_and_flags(command: &clap::Command) -> Vec<String> {
+    let visible = command.get_subcommands().filter(|it| !it.is_hide_set());
+    let names = visible.map(|it| it.get_name().to_owned());
+    let flags = command.get_arguments().filter_map(clap::Arg::get_long);
+    names.chain(flags.map(|flag| format!("--{flag}"))).collect()
 }
 
 /// Returns whether the error is an unexpected word, in a command that takes a test after `--`.
@@ -534,16 +550,17 @@ mod tests {
             for line in lines.chain(inline.filter(|code| !code.contains("\n\n"))) {
                 let words = typed(&line.replace('\n', " "));
                 // Placeholders: `…`, `NET`, or the name of a user's own system.
-                let stands = |word: &String| {
+                let is_placeholder = |word: &String| {
                     word.contains('…') || word == "mykv" || word.chars().all(char::is_uppercase)
                 };
-                // A command without arguments is only being mentioned.
-                let named = words[1..]
+                // A command without arguments is only being mentioned, and one with a placeholder
+                // cannot be typed as it is.
+                let is_no_example = words[1..]
                     .iter()
                     .all(|word| word.chars().all(char::is_lowercase))
-                    || words.iter().any(stands);
+                    || words.iter().any(is_placeholder);
                 if let Err(error) = Cli::read(&words)
-                    && !named
+                    && !is_no_example
                     && error.kind() != ErrorKind::DisplayHelp
                 {
                     panic!("{}: {line}: {error}", page.display());
@@ -575,8 +592,10 @@ mod tests {
                     .flat_map(|system| system.model.bugs().iter().map(move |bug| (system, bug)))
             };
             let (mut checked, mut run) = (0, 0);
-            let is_built = |bug: &Bug| !bug.hosts.is_empty();
-            for (system, bug) in rows().filter(|(_, bug)| is_built(bug)) {
+            // `hosts` lists the commands that find a bug. A bug without any is only described, and
+            // cannot be turned on.
+            let is_implemented = |bug: &Bug| !bug.hosts.is_empty();
+            for (system, bug) in rows().filter(|(_, bug)| is_implemented(bug)) {
                 let CliCommand::Check(args) = words("check", system.model.name(), bug).command
                 else {
                     panic!("not `check`")
@@ -593,11 +612,11 @@ mod tests {
                 let CliCommand::Run(args) = words("run", system.model.name(), bug).command else {
                     panic!("not `run`")
                 };
-                let drawn = args
+                let faults = args
                     .common
                     .campaign()
                     .and_then(|campaign| campaign.load_schedule());
-                if let Err(error) = drawn {
+                if let Err(error) = faults {
                     panic!("{}: {error:#}", bug.name);
                 }
                 run += 1;

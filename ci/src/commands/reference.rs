@@ -1,4 +1,14 @@
-//! Writes `docs/reference/commands.md` from the command line, so that the page says what `--help` says.
+//! A test that keeps the manual's page `docs/reference/commands.md` in step with `--help`.
+//!
+//! The test generates the page from clap's definition of the command line, and fails if the file
+//! differs. With `UPDATE_EXPECT=1`, it rewrites the file instead.
+//!
+//! The page has an introduction, a table of the global flags, and a section for each command. A row
+//! of a table looks like this:
+//!
+//! ```text
+//! | `--seed-count <N>` | Make N runs, each with the next seed. Default: `1`. Formerly `--test-count`. |
+//! ```
 
 use clap::{Arg, Command, CommandFactory};
 use expect_test::expect_file;
@@ -22,9 +32,10 @@ Every command takes these flags:
 
 ";
 
-/// Pairs of a command and an earlier one whose flags it mostly shares. The later command lists only
-/// its own flags.
-const RELATIVES: [(&str, &str); 2] = [("soak", "run"), ("explore", "check")];
+/// Pairs of a command and its *base*: a command further up the page that has most of the same
+/// flags. The section of `soak` only names the flags that it shares with `run`, and links to `run`
+/// for their descriptions.
+const BASE_COMMANDS: [(&str, &str); 2] = [("soak", "run"), ("explore", "check")];
 
 #[test]
 fn the_page_of_commands_says_what_the_help_says() {
@@ -35,48 +46,61 @@ fn the_page_of_commands_says_what_the_help_says() {
     let mut page = HEAD.to_owned() + &table(global_flags);
     for name in help::command_names() {
         let command = cli.find_subcommand(name).expect("a command");
-        let relative = RELATIVES.iter().find(|(later, _)| *later == name);
-        let relative = relative.and_then(|(_, earlier)| cli.find_subcommand(earlier));
-        page += &section(name, command, relative);
+        let pair = BASE_COMMANDS.iter().find(|(derived, _)| *derived == name);
+        let base = pair.and_then(|(_, base_name)| cli.find_subcommand(base_name));
+        page += &section(name, command, base);
     }
 
     expect_file!["../../../docs/reference/commands.md"].assert_eq(&page);
 }
 
-fn section(name: &str, command: &Command, relative: Option<&Command>) -> String {
+/// Returns the Markdown for a command, in this order:
+///
+/// 1. its description and its usage line;
+/// 2. a table of its arguments, except those that it shares with `base`;
+/// 3. the names of the shared flags;
+/// 4. the text that its help prints after the flags;
+/// 5. a section for each of its subcommands.
+fn section(name: &str, command: &Command, base: Option<&Command>) -> String {
     let about = command.get_about().expect("a command has a description");
     let usage = command.clone().render_usage().to_string();
     let usage = usage.trim_start_matches("Usage: ");
     let mut text = format!("\n## {name}\n\n{about}.\n\n```text\n{usage}\n```\n");
 
+    // A flag counts as shared only if its whole row is the same, with its help and its default.
     let is_shared = |arg: &&Arg| {
-        let mut theirs = relative.into_iter().flat_map(own_arguments);
-        theirs.any(|other| row(other) == row(arg))
+        let mut base_arguments = base.into_iter().flat_map(listed_arguments);
+        base_arguments.any(|base_arg| row(base_arg) == row(arg))
     };
-    let (shared, own): (Vec<&Arg>, Vec<&Arg>) = own_arguments(command).partition(is_shared);
-    if !own.is_empty() {
-        text += &format!("\n{}", table(own));
+    let (shared, unshared): (Vec<&Arg>, Vec<&Arg>) = listed_arguments(command).partition(is_shared);
+    if !unshared.is_empty() {
+        text += &format!("\n{}", table(unshared));
     }
-    if let Some(relative) = relative {
-        let flags = shared.iter().filter_map(|arg| arg.get_long());
-        let flags = Vec::from_iter(flags.map(|flag| format!("`--{flag}`"))).join(", ");
-        let relative = relative.get_name();
-        text += &format!("\nIt also has these flags of [`{relative}`](#{relative}): {flags}.\n");
+    if let Some(base) = base {
+        let long_names = shared.iter().filter_map(|arg| arg.get_long());
+        let flags = Vec::from_iter(long_names.map(|flag| format!("`--{flag}`"))).join(", ");
+        let base_name = base.get_name();
+        text += &format!("\nIt also has these flags of [`{base_name}`](#{base_name}): {flags}.\n");
     }
 
     if let Some(remarks) = command.get_after_help().or(command.get_after_long_help()) {
         text += &format!("\n```text\n{remarks}\n```\n");
     }
-    for inner in command.get_subcommands() {
-        if inner.get_name() != "help" {
-            text += &section(&format!("{name} {}", inner.get_name()), inner, None);
+    for subcommand in command.get_subcommands() {
+        if subcommand.get_name() != "help" {
+            text += &section(
+                &format!("{name} {}", subcommand.get_name()),
+                subcommand,
+                None,
+            );
         }
     }
     text
 }
 
-/// The arguments in the help of a command, without those that every command has.
-fn own_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+/// Returns the arguments for a command's section: all that its help shows, except those that every
+/// command has.
+fn listed_arguments(command: &Command) -> impl Iterator<Item = &Arg> {
     let is_common = |arg: &Arg| ["help", "format", "verbose"].contains(&arg.get_id().as_str());
     let arguments = command.get_arguments();
     arguments.filter(move |arg| !arg.is_hide_set() && !is_common(arg))
@@ -91,6 +115,7 @@ fn row(arg: &Arg) -> String {
     let short = arg.get_short().map(|short| format!("`-{short}`, "));
     let spelling = format!("{}`{arg}`", short.unwrap_or_default());
 
+    // A bare `|` would end the cell of a Markdown table.
     let cells = [spelling, meaning(arg)].map(|cell| cell.replace('|', "\\|"));
     format!("| {} |\n", cells.join(" | "))
 }
@@ -99,13 +124,16 @@ fn row(arg: &Arg) -> String {
 /// spellings.
 fn meaning(arg: &Arg) -> String {
     let help = arg.get_help().expect("an argument has help").to_string();
-    // If a default is not a plain value, the help text describes it at its end.
+    // Some defaults are unknown to clap, because they are not plain values. The help text then
+    // describes the default at its end, as in `[default: start, for most systems]`.
     let (about, described_default) = match help.split_once(" [default: ") {
         Some((about, rest)) => (about, rest.strip_suffix(']')),
         None => (help.as_str(), None),
     };
     let mut sentences = vec![about.to_owned()];
 
+    // For a flag without a value, clap still reports values and a default, such as `false`. They
+    // would mean nothing to a user.
     let takes_value = arg.get_action().takes_values();
     if takes_value && let Some(values) = possible_values(arg) {
         sentences.push(format!("Values: {values}"));
@@ -117,6 +145,7 @@ fn meaning(arg: &Arg) -> String {
         sentences.push(format!("Default: {default}"));
     }
 
+    // The aliases are the former spellings.
     for alias in arg.get_all_aliases().unwrap_or_default() {
         sentences.push(format!("Formerly `--{alias}`"));
     }
@@ -129,7 +158,8 @@ fn possible_values(arg: &Arg) -> Option<String> {
     let mut described = Vec::new();
     for value in arg.get_possible_values() {
         let name = value.get_name();
-        if value.is_hide_set() || name.parse::<bool>().is_ok() {
+        let is_boolean = name.parse::<bool>().is_ok();
+        if value.is_hide_set() || is_boolean {
             continue;
         }
         described.push(match value.get_help() {

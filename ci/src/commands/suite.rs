@@ -1,5 +1,12 @@
 //! `tribunal suite`: runs commands with expected verdicts, for CI.
 //!
+//! Each command of a suite is an *entry*. An entry passes if its verdict is the expected one. It
+//! may run with several seeds, and then says how many of them must have that verdict. With
+//! `every_seed`, it runs all of them, to measure how often and how fast they find a bug.
+//!
+//! A *baseline* is the saved result of an earlier execution of the suite. `--shard` splits a suite
+//! among hosts, and the command `tribunal merge` then joins their result files.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`file`], [`variants`] | reading the file; entries with variants |
@@ -68,6 +75,8 @@ pub struct SuiteArgs {
     /// Run the K-th of N parts of the suite; the parts are the same on every host
     #[arg(long, value_name = "K/N", value_parser = parse_shard)]
     pub shard: Option<(usize, usize)>,
+    // An entry in which 24 of 30 seeds must have the expected verdict needs 4 of 5 with
+    // `--max-seeds 5`.
     /// Run at most N seeds of each entry; the share that must match stays the same
     #[arg(long, value_name = "N", value_parser = in_range(1..=u32::MAX))]
     pub max_seeds: Option<u32>,
@@ -96,6 +105,9 @@ pub struct SuiteArgs {
     /// Save the results next to each suite, as FILE.baseline.json
     #[arg(long, conflicts_with = "compare")]
     pub save_baseline: bool,
+    // A large difference from the baseline fails an entry. A smaller one only gets a note: half or
+    // twice as many operations, 10 percentage points less availability, or three times as long to
+    // find a bug.
     /// Fail entries that differ from the baseline: another number of states, or less than a tenth of
     /// the operations or the availability. Notes name half or twice the operations, 10 points less
     /// availability, and three times as long to find a bug
@@ -140,13 +152,15 @@ pub fn run(
         let fewer = entries.into_iter();
         entries = fewer.map(|entry| entry.with_seeds(most as usize)).collect();
     }
-    let before = Baseline::read(&args.files, args.compare)?;
-    // `merge` needs to know how many entries all shards have together, so count them before this
-    // shard selects its own. `part` is the result file for `merge`.
-    let pieces = entries.len();
-    let part = empty_result(format!("{entries:?} {before:?}"), pieces, &args);
+
+    let baseline = Baseline::read(&args.files, args.compare)?;
+    // The result file describes the whole suite, so begin it before this shard selects its entries.
+    // Shards fit together only if they divide the same entries by the same baseline. The file gets
+    // a digest of both, for which their `Debug` text will do.
+    let text_to_digest = format!("{entries:?} {baseline:?}");
+    let result_file = empty_result(text_to_digest, entries.len(), &args);
     if let Some(shard) = args.shard {
-        entries = before.select_shard(entries, shard);
+        entries = baseline.select_shard(entries, shard);
     }
     if args.list {
         let items = SuiteJson {
@@ -165,15 +179,17 @@ pub fn run(
     for path in baselines.chain(args.junit.clone()).chain(page) {
         output::can_write(&path).map_err(|error| write_error(&path, &error))?;
     }
-    let mut part = SuitePart::begin(part, &entries, &args)?;
-    let compared = args.compare.then_some(&before);
+
+    let mut part = SuitePart::begin(result_file, &entries, &args)?;
+    let compared = args.compare.then_some(&baseline);
     let left_out = all - entries.len();
     let running = run_all(entries, left_out, &args, compared, &mut part, format);
     let items = block_on(running)??;
+
+    // If one of these writes fails, report that last, after the results.
     let saved = save(&items, &mut part, &args, validate, began.elapsed());
-    // Report a failed write last, after the results.
-    let drawn = write_page(&items, &args);
-    let page = drawn.as_ref().ok().cloned().flatten();
+    let written_page = write_page(&items, &args);
+    let page = written_page.as_ref().ok().cloned().flatten();
     let verdict = items.iter().map(EntryResult::conclusion).max();
     let verdict = verdict.unwrap_or(Conclusion::Valid);
     let unknown = count(&items, Conclusion::Unknown);
@@ -184,7 +200,7 @@ pub fn run(
     answer.print(format, |all| {
         show::summary(&all.items, all.page.as_deref(), time)
     })?;
-    saved.and(drawn).map(|_| verdict)
+    saved.and(written_page).map(|_| verdict)
 }
 
 fn count(items: &[EntryResult], conclusion: Conclusion) -> usize {
@@ -226,9 +242,9 @@ fn save(
     junit.and(baseline).and(part.finish(items))
 }
 
-/// Returns the result file for `merge`, still without results. `plan` is a text that all shards
-/// must have in common.
-fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
+/// Returns the result file for `merge`, still without results. `merge` joins only shards with the
+/// same `text_to_digest`, and expects `entry_count` results from all of them together.
+fn empty_result(text_to_digest: String, entry_count: usize, args: &SuiteArgs) -> ShardResult {
     let mut words = vec!["suite".to_owned()];
     words.extend(args.files.iter().map(|file| output::shell_path(file)));
     let tags = args.tag.iter().map(|tag| output::shell_flag("--tag", tag));
@@ -236,8 +252,13 @@ fn empty_result(plan: String, pieces: usize, args: &SuiteArgs) -> ShardResult {
     words.extend(args.max_seeds.map(|most| format!("--max-seeds {most}")));
     ShardResult {
         is_complete: false,
-        pieces,
-        ..ShardResult::new(words.join(" "), plan, args.shard, Summary::default())
+        pieces: entry_count,
+        ..ShardResult::new(
+            words.join(" "),
+            text_to_digest,
+            args.shard,
+            Summary::default(),
+        )
     }
 }
 
@@ -281,8 +302,8 @@ async fn run_all(
         let mut item = done.context("an entry panicked")??;
         // An entry that has passed can still fail by differing from the baseline. `changed` holds
         // those differences.
-        if let Some(before) = compared.filter(|_| item.conclusion() == Conclusion::Valid) {
-            let comparison = before.compare(&item);
+        if let Some(baseline) = compared.filter(|_| item.conclusion() == Conclusion::Valid) {
+            let comparison = baseline.compare(&item);
             item.changed = comparison.failures;
             item.notes = comparison.notes;
         }

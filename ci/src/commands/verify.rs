@@ -3,17 +3,26 @@
 //! A history is a file, several files, or the folder of a run, whose own verdict is shown too. If
 //! one history cannot be read, the others are still checked, but there is no joint verdict.
 //!
+//! The log of another tool is often ambiguous. A read of nil, for example, may mean that the key
+//! was empty, or that the result is unknown. Such a file raises a *question*, whose *answers* are
+//! flags such as `--nil unknown`. A *reading* is one way to interpret the file: the user's flags,
+//! plus some answers. `verify` checks each candidate reading, and asks the user only if their
+//! verdicts differ.
+//!
 //! ```text
 //!   flags ── reading ──┬─> load ── check ──┬── resolution ── explain ── show
 //!                      └──── an answer ────┘
 //! ```
 //!
+//! The lower line leads backwards: each answer makes a new reading, which is loaded and checked in
+//! turn. Only one of the readings is explained.
+//!
 //! | module | holds |
 //! |---|---|
 //! | [`args`], [`reading`] | the flags, and the typed reading that all other modules take |
 //! | [`groups`] | the files that form one history |
-//! | [`pipeline`] | the next five steps, for one history |
-//! | [`load`] | a history that is read in one way, with its judge |
+//! | [`pipeline`] | the steps from `load` to `explain`, for one history |
+//! | [`load`] | a history that is read in one way, and the choice of its checker |
 //! | [`check`], [`ties`] | the history's verdict, also if its times leave the order of some calls open |
 //! | [`questions`], [`candidates`] | the questions that a file leaves open, and the loop through their answers |
 //! | [`resolution`] | one result of all candidates |
@@ -21,23 +30,15 @@
 //! | [`joint`], [`show`] | the joint verdict, files that cannot be read, and the text for the terminal |
 //! | [`initial_values`] | the initial values of the keys |
 //! | [`infer_spec`] | the specification of a file that does not name one |
-//! | [`jepsen_store`] | the runs in a `store`, and the facts in their folders |
+//! | [`jepsen_store`] | the runs in Jepsen's folder `store`, and the facts in their folders |
 //! | [`outside_accounts`] | transfers that leave a bank |
 //! | [`own`] | models and checkers of the user's own |
-//! | [`transactions`] | files of transactions: the fast reader, sessions without times, own writes, certificates |
+//! | [`transactions`] | the parts that are specific to files of transactions |
 //! | [`registers`] | files of registers, as a stream |
 //! | [`notice`] | a violation that is known before its report |
 //! | [`recorded`] | the verdict of a run, from its folder |
 //! | [`trace`] | the actions of nodes, compared with their state machine |
 //! | [`progress`] | progress and Ctrl-C |
-//!
-//! A *reading* is one way to interpret a file. The flags become a typed `Reading` once. Where a
-//! file is ambiguous, it raises a *question*, and each answer gives another reading. One loop
-//! checks all these candidate readings, and only one of them is diagnosed.
-//!
-//! In the diagram, the lower line leads backwards: an answer to a question of `check` makes a new
-//! reading, which is loaded and checked in turn. `pipeline` drives the steps from `load` to
-//! `explain`.
 
 mod args;
 mod broken_keys;
@@ -104,9 +105,7 @@ pub fn run(
     }
 
     let files = Vec::from_iter(args.files.iter().flat_map(|it| histories_in(it)));
-    // The *words* are the flags that say what a log's fields, operations and outcomes mean, such as
-    // `--op`.
-    refuse_unused_words(&files, &reading)?;
+    refuse_needless_meanings(&files, &reading)?;
     let groups = groups::group(files, args.are_files_together(), &reading);
     let histories = Vec::from_iter(groups.iter().flat_map(|it| &it.histories));
     if reading.certificate.is_some() && histories.len() > 1 {
@@ -118,18 +117,24 @@ pub fn run(
 
     // From here on, running out of memory prints the verdict unknown.
     oom::report_as_unknown(format);
-    let (reports, set_aside) = judge_all(&groups, &reading, pages);
+    let (reports, errors) = judge_all(&groups, &reading, pages);
 
-    let judged: fn(&FileReport) -> (_, &_) = |it| (it.verdict, &it.reason);
     let text = show::report(&reports, args.html.is_some(), detail);
-    joint::print_report(format, begun, &set_aside, &reports, judged, text)
+    joint::print_report(format, begun, &errors, &reports, verdict_and_reason, text)
+}
+
+fn verdict_and_reason(report: &FileReport) -> (Conclusion, &Option<String>) {
+    (report.verdict, &report.reason)
 }
 
 const UNJOINED: &str = "it may be one history with other files, but these could not be read together; `--files together` says why";
 
-/// Checks every history, and returns the reports and the files that failed. Only one history is in
-/// memory at a time, since a store can have hundreds. `pages` has a target for each history, or is
-/// empty.
+/// Checks every history, and returns the reports and the errors of the files that have none.
+/// `pages` has a target for each history, or is empty.
+///
+/// A history is a list of files. A *group* is a list of histories that may really be one, so these
+/// are checked one by one, and then perhaps together. Only one history is in memory at a time,
+/// since a store can have hundreds.
 fn judge_all(
     groups: &[FileGroup],
     reading: &Reading,
@@ -137,9 +142,10 @@ fn judge_all(
 ) -> (Vec<FileReport>, FileErrors) {
     // Read the first history before catching Ctrl-C, because it may be a pipe that never ends.
     let mut begun = Instant::now();
-    let mut first = Some(FirstReading::of(&groups[0].histories[0], reading));
+    let mut preloaded = Some(FirstReading::of(&groups[0].histories[0], reading));
     let mut judge = |files: &[PathBuf], page: Option<PageTarget>| {
-        let report = match first.take() {
+        // Only the first call finds its history already loaded.
+        let report = match preloaded.take() {
             Some(first) => first.judge(reading, page.as_ref()),
             None if interrupt::is_requested() => {
                 Ok(FileReport::unread(files, "interrupted", reading))
@@ -153,48 +159,50 @@ fn judge_all(
         })
     };
 
-    let (mut all, mut set_aside, mut pages) =
-        (Vec::new(), FileErrors::default(), pages.into_iter());
+    let (mut reports_by_group, mut all_errors) = (Vec::new(), FileErrors::default());
+    let mut pages = pages.into_iter();
+    // The progress line names each group by its first file.
     let names = Vec::from_iter(groups.iter().map(|it| it.histories[0][0].clone()));
     progress::for_each_file(&names, |number, _| {
         let (group, mut reports) = (&groups[number], Vec::new());
-        let mut unread = FileErrors::default();
+        let mut group_errors = FileErrors::default();
         for files in &group.histories {
-            reports.extend(unread.catch_panic(&files[0], || judge(files, pages.next())));
+            reports.extend(group_errors.catch_panic(&files[0], || judge(files, pages.next())));
         }
         // Files that may be one history are also checked together.
         if group.needs_joint_check(&reports) {
             match judge(&group.files(), None) {
                 // A part of a rotated log may end a call that another part began, and so be
                 // readable only with it.
-                Ok(together) if unread.first_unreadable().is_some() => {
-                    (reports, unread) = (vec![together], FileErrors::default());
+                Ok(together) if group_errors.first_unreadable().is_some() => {
+                    (reports, group_errors) = (vec![together], FileErrors::default());
                 }
                 Ok(together) => group.compare(&mut reports, together, reading),
                 Err(_) => reports.iter_mut().for_each(|it| it.warn(UNJOINED)),
             }
         }
-        set_aside.append(unread);
+        all_errors.append(group_errors);
 
         if reports.iter().any(|it| it.verdict == Conclusion::Invalid) {
             // If a later file exhausts the memory, the verdict must still be invalid.
             oom::keep_violation();
         }
-        all.push(reports);
+        reports_by_group.push(reports);
     });
 
     // An unreadable file may hold the writes that seem to be missing.
-    if let Some(unread) = set_aside.first_unreadable() {
-        for (group, reports) in groups.iter().zip(&mut all) {
-            group.doubt_violations(reports, unread);
+    if let Some(unreadable) = all_errors.first_unreadable() {
+        for (group, reports) in groups.iter().zip(&mut reports_by_group) {
+            group.doubt_violations(reports, unreadable);
         }
     }
-    (all.into_iter().flatten().collect(), set_aside)
+    (reports_by_group.into_iter().flatten().collect(), all_errors)
 }
 
-/// Refuses flags about a log's fields and words if the format of every file already fixes those.
-/// Among other files, a file in such a format just ignores the flags.
-fn refuse_unused_words(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
+/// Refuses the flags that say what a log's fields and words mean, such as `--field` and `--op`, if
+/// the format of every file already fixes those. Among other files, a file in such a format just
+/// ignores the flags.
+fn refuse_needless_meanings(files: &[PathBuf], reading: &Reading) -> anyhow::Result<()> {
     // `--field '*=none'` only ignores unknown fields, and repeated lines are kept anyway. Both are
     // harmless in any format.
     let changes_something = |choice: &&Choice| match choice {

@@ -1,5 +1,11 @@
-//! The operations of a user's own protocol. Half of the workers only read: writers that wait behind
-//! a fault must not starve the reads that would show a stale node.
+//! The workload for a protocol that a user has written in Rust.
+//!
+//! The protocol registers its calls in `ClientCalls`: `change(n)` returns the n-th call that
+//! changes its object, and `read()` the call that reads it, if there is one. This workload sends
+//! these calls, spread over several keys if the object has keys.
+//!
+//! Half of the workers (concurrent clients) only read. Writers may hang behind a fault, and must
+//! not starve the reads that would show a stale node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,21 +26,22 @@ use super::{Contest, Judge, LoadParams, RunDefaults, WORKLOADS, Workload, Worklo
 /// The number of calls that are sampled to learn the names of the operations.
 const SAMPLED_CALLS: u64 = 64;
 
-/// The number of large calls that share a key. Sharing makes the log grow more than the object,
-/// which a node digests in full for each status request.
+/// The number of calls with large values that share a key, and so mostly overwrite each other.
+/// These calls are meant to make the protocol's log large. The object should stay small, because a
+/// node computes a digest of all of it for each status request.
 const LARGE_CALLS_PER_KEY: i64 = 64;
 
-/// Returns the workload of a protocol, if it has its own. The workload is never freed. `added.asks`
-/// describes the operations of the protocol's clients. A protocol with transactions has no workload
-/// of its own.
-pub fn entry(added: &Registration) -> Option<&'static WorkloadInfo> {
-    if added.asks.has_transactions {
+/// Returns the workload of a registered protocol. The workload is never freed. Returns `None` for a
+/// protocol with transactions, which the built-in workloads for transactions serve.
+pub fn entry(protocol: &Registration) -> Option<&'static WorkloadInfo> {
+    let calls = protocol.asks;
+    if calls.has_transactions {
         return None;
     }
     static ENTRIES: Mutex<BTreeMap<&str, &WorkloadInfo>> = Mutex::new(BTreeMap::new());
     let mut entries = ENTRIES.lock();
-    let entry = entries.entry(added.name);
-    Some(entry.or_insert_with(|| Box::leak(Box::new(describe(*added)))))
+    let entry = entries.entry(protocol.name);
+    Some(entry.or_insert_with(|| Box::leak(Box::new(describe(*protocol)))))
 }
 
 /// Prints a note if all operations of a protocol are in one history, which may take too long to check.
@@ -45,11 +52,12 @@ pub fn note_single_history(name: &str) {
     // With `start_instance`, each key is an *instance*: a fresh copy of the protocol, with a
     // history of its own.
     let is_single = !calls.has_keys && calls.start_instance.is_none();
-    let is_searched =
+    let needs_search_for_order =
         calls.clients == Clients::Checked && matches!(calls.specification, Spec::Own(_));
 
-    // In a network namespace, the outer process has already printed this.
-    if is_single && is_searched && !is_inside() {
+    // A run that needs a network namespace starts this program again inside one. Only the first of
+    // the two processes prints the note.
+    if is_single && needs_search_for_order && !is_inside() {
         eprintln!(
             "note: all operations of {name} are on one object, and checking a long history of it can end \
              without a verdict; `type Object = Keyed<…>` spreads them over many short ones"
@@ -66,20 +74,20 @@ fn workload_name(protocol: &'static str) -> &'static str {
     }
 }
 
-fn describe(added: Registration) -> WorkloadInfo {
-    let calls = added.asks;
+fn describe(protocol: Registration) -> WorkloadInfo {
+    let calls = protocol.asks;
     let changes = (0..SAMPLED_CALLS).map(|number| (calls.change)(number).f);
     let names: BTreeSet<String> = changes.chain((calls.read)().map(|read| read.f)).collect();
     let names: Vec<&'static str> = names.into_iter().map(|name| &*name.leak()).collect();
     WorkloadInfo {
-        name: workload_name(added.name),
+        name: workload_name(protocol.name),
         about: "the operations that this protocol offers",
         operations: names.leak(),
         judge: match calls.clients {
             Clients::Checked => Judge::History(Checker::Order(calls.specification)),
             Clients::Unchecked | Clients::None => Judge::Properties,
         },
-        object: super::ObjectKind::Custom(added.name),
+        object: super::ObjectKind::Custom(protocol.name),
         defaults: match calls.start_instance {
             Some(_) => instances::DEFAULTS,
             None => RunDefaults::BASE,
@@ -103,6 +111,7 @@ struct CustomWorkload {
     /// The keys in use, each with the number of operations that it has left.
     keys: Vec<(i64, u64)>,
     next_key: i64,
+    /// The number of changes so far, which is also the number of the next.
     changes: u64,
 }
 
@@ -136,7 +145,8 @@ impl CustomWorkload {
             return Value::Null;
         }
         let place = self.streams[worker].random_range(0..self.keys.len());
-        if self.keys[place].1 == 0 {
+        let (_, operations_left) = self.keys[place];
+        if operations_left == 0 {
             self.keys[place] = self.new_key();
         }
         let (key, left) = &mut self.keys[place];
@@ -177,7 +187,8 @@ impl Workload for CustomWorkload {
     /// Returns racing changes to a new key, and the read that shows which has won.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let read = (self.calls.read)().filter(|_| self.calls.has_keys)?;
-        let key = Value::Int(self.new_key().0);
+        let (key, _) = self.new_key();
+        let key = Value::Int(key);
 
         let numbers = self.changes..self.changes + changes as u64;
         self.changes = numbers.end;
@@ -188,8 +199,10 @@ impl Workload for CustomWorkload {
         })
     }
 
-    /// Returns a change that only adds data, under a key that the workload never uses. A text is a
-    /// large value, so [`LARGE_CALLS_PER_KEY`] such calls share a key.
+    /// Returns a change that only adds data, under a key that the workload never uses. A soak sends
+    /// such *ballast* to test a system with a large state or log. A text is a large value: it
+    /// replaces the strings in the protocol's first change, and [`LARGE_CALLS_PER_KEY`] such calls
+    /// share a key.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         let (call, key) = match value {
             _ if !self.calls.has_keys => return None,

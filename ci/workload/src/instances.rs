@@ -1,6 +1,10 @@
-//! The operations of a protocol that runs as one fresh instance after the other. The key of an
-//! operation is the number of its instance, and the first operation with a new key starts that
-//! instance.
+//! The workload for a protocol that soon comes to an end, such as single-decree Paxos or an
+//! election.
+//!
+//! After its one decision, such a protocol would leave nothing to test for the rest of a run. So
+//! the nodes run one fresh copy of it after the other, each called an *instance*. The key of an
+//! operation is the number of its instance, from 1, and the first operation with a new key starts
+//! that instance.
 //!
 //! Only the latest `LIVE_INSTANCES` instances are *live*, which means that the nodes run them. A
 //! new instance ends the oldest.
@@ -28,8 +32,8 @@ const FAILURES_PER_OPERATION: u64 = 10;
 pub(super) struct InstanceWorkload {
     /// The workload that generates the calls, without keys.
     of_object: Box<dyn Workload>,
-    /// The call that does nothing but start an instance. Any other call starts its instance too, so
-    /// only the probe uses this one.
+    /// A call that starts the instance of its key, and does nothing else. Only the probe uses it,
+    /// since every other call starts its instance too.
     start_call: EncodedCall,
     /// The number of the latest instances that get operations.
     in_use: u64,
@@ -38,10 +42,11 @@ pub(super) struct InstanceWorkload {
     highest: u64,
     /// The recent instances that have answered a read. Others may have nothing to read yet.
     readable: BTreeSet<u64>,
+    /// The number of operations so far.
     drawn: u64,
-    /// The usage of the highest instance so far. A failure counts as 1, and a success as
-    /// [`FAILURES_PER_OPERATION`].
-    wear: u64,
+    /// The progress towards the next instance, from the operations of all instances since `highest`
+    /// last grew. A failure counts as 1, and a success as [`FAILURES_PER_OPERATION`].
+    progress: u64,
 }
 
 impl InstanceWorkload {
@@ -59,7 +64,7 @@ impl InstanceWorkload {
             highest: in_use,
             readable: BTreeSet::new(),
             drawn: 0,
-            wear: 0,
+            progress: 0,
         }
     }
 }
@@ -85,15 +90,16 @@ impl Workload for InstanceWorkload {
             self.readable.insert(instance.unsigned_abs());
         }
 
-        self.wear += match completion {
+        self.progress += match completion {
             Completion::Ok(_) => FAILURES_PER_OPERATION,
             _ => 1,
         };
-        if self.wear >= self.operations_per_instance * FAILURES_PER_OPERATION {
-            (self.highest, self.wear) = (self.highest + 1, 0);
+        if self.progress >= self.operations_per_instance * FAILURES_PER_OPERATION {
+            (self.highest, self.progress) = (self.highest + 1, 0);
         }
 
-        // The older half of the live instances may end while a round reads them back.
+        // After each round of faults, the `readable` instances are read back. New instances begin
+        // meanwhile, and end old ones. So keep only the newer half, which will still be live.
         let oldest = self.highest.saturating_sub(LIVE_INSTANCES / 2);
         self.readable.retain(|instance| *instance > oldest);
     }
@@ -114,7 +120,8 @@ impl Workload for InstanceWorkload {
         )
     }
 
-    /// Uses the key 0, which no instance has, so that a probe starts none.
+    /// Returns the start call for the key 0. No instance has that number, so a node answers the
+    /// call without starting anything.
     fn probe(&self) -> Invocation {
         super::op(&self.start_call.f, 0, self.start_call.value.clone())
     }

@@ -5,6 +5,17 @@
 //! A workload is a pure generator. It chooses the next operation of a *worker*, which is one
 //! concurrent client, from that worker's own random stream, and learns from completions. It knows
 //! no time, node or system, so its tests need none.
+//!
+//! The trait `Workload` is that generator. A `WorkloadInfo` describes a workload: its name, its
+//! operations, and its `Judge`, which says how the results are checked.
+//!
+//! Besides the built-in workloads, users can bring two kinds. The code calls both *own*, so mind
+//! the difference:
+//!
+//! | the user has written | `ObjectKind` | module | names for it |
+//! |---|---|---|---|
+//! | a protocol in Rust | `Custom` | `custom` | `is_own`, `Spec::Own`, `is_own_read` |
+//! | programs that a manifest names: a model, a client or a checker | `Own`, if they define the operations | `own` | the field `own`, `has_own_operations`, `Judge::OwnCheck` |
 
 #![allow(missing_docs, reason = "only the program uses this crate")]
 
@@ -89,7 +100,8 @@ pub struct LoadParams {
     pub has_distinct_values: bool,
     /// Optional operations that the system does not have.
     pub unsupported: Vec<&'static str>,
-    /// The first unused key: not 0 if the system still holds the keys of earlier runs.
+    /// The lowest key that this run may use. It is above 0 if the system still holds the keys of
+    /// earlier runs. Workloads reserve it for probes, so their ordinary keys begin after it.
     pub keys_from: i64,
 }
 
@@ -152,6 +164,14 @@ pub struct Contest {
 }
 
 /// A generator of client operations, which learns from their outcomes.
+///
+/// During the load, a run calls `next` and `observe`. After the last heal, it finds out what the
+/// system has kept, with these methods:
+///
+/// - `awaited_reads` and `settle_time` say what to wait for first.
+/// - `eventual_reads` are repeated until the system's background work has made them right.
+/// - `final_reads` read everything back. `read_progress`, `is_at_rest` and `drains` decide whether
+///   a read must be continued or repeated.
 pub trait Workload: Send {
     fn next(&mut self, worker: usize) -> Invocation;
 
@@ -169,7 +189,7 @@ pub trait Workload: Send {
         false
     }
 
-    /// Returns whether an operation only reads, although its name is not one of the known reads.
+    /// Returns whether an operation is the read of a user's protocol, which may have any name.
     fn is_own_read(&self, invocation: &Invocation) -> bool {
         let _ = invocation;
         false
@@ -210,7 +230,8 @@ pub trait Workload: Send {
     }
 
     /// Returns a write of this number or text under a key that the workload never uses, so that it
-    /// affects no other operation. `None` if the workload has no such keys.
+    /// affects no other operation. A soak uses this to give the system a large state. `None` if the
+    /// workload has no such keys.
     fn ballast(&self, key: i64, value: Value) -> Option<Invocation> {
         let _ = (key, value);
         None
@@ -268,7 +289,8 @@ pub trait Workload: Send {
     }
 
     /// Returns whether a replica with this state certainly lacks an update. Applies to workloads
-    /// whose replicas may differ for a while.
+    /// whose replicas may differ for a while, when a run waits for them to agree between two
+    /// rounds.
     fn lacks_update(&self, state: &Value) -> bool {
         let _ = state;
         false
@@ -300,7 +322,8 @@ pub struct WorkloadInfo {
     pub make: &'static MakeWorkload,
     /// The programs that a manifest names for this workload.
     pub own: Option<&'static OwnPrograms>,
-    /// True if each key represents a fresh instance of a protocol.
+    /// True for a protocol that ends after one decision. The nodes then run a fresh copy of it (an
+    /// *instance*) for each key.
     pub has_instances: bool,
 }
 
@@ -409,8 +432,9 @@ pub enum Judge {
 }
 
 impl Judge {
-    /// Returns this judge at the requested isolation level. For a bank, every level selects the
-    /// same check, with snapshots.
+    /// Returns this judge at the requested isolation level. A bank has only two checks. The default
+    /// is strict serializability, and any requested level selects the other, which lets a read
+    /// return an old snapshot.
     pub fn at_level(self, name: &str) -> Judge {
         match (self, name.parse().map(Checker::Level)) {
             (Judge::History(Checker::Level(_)), Ok(level)) => Judge::History(level),
@@ -446,7 +470,8 @@ impl Judge {
     }
 }
 
-/// A pseudo-operation that is listed as unsupported by systems whose values are only numbers.
+/// A pseudo-operation for the list of those that a system does not support. A system whose values
+/// are only numbers lists it, because its cas cannot expect nil as the old value.
 pub const CAS_FROM_NIL: &str = "cas from nil";
 
 /// Adds 1 to a counter.
@@ -456,8 +481,9 @@ const ACQUIRE: &str = "acquire";
 /// Gives a lock back.
 const RELEASE: &str = "release";
 
-/// A transaction whose reads are a single search for keys by value. Each key holds its own number,
-/// or nil. In a history, it is an ordinary transaction.
+/// A transaction whose reads are a single search for keys by value. Key 7 holds either 7 or nil,
+/// and so on. So a search for the values 7 and 8 amounts to a read of the keys 7 and 8, and the
+/// history records it as an ordinary transaction.
 pub const SCAN: &str = "scan";
 
 /// The key in a step of a transaction, such as `["append", 7, 1]`.
@@ -570,6 +596,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         about: "every node returns what it is sent",
         operations: &[ECHO],
         judge: Judge::History(Checker::Echo),
+        // There is no kind for echoes. As with ids, the requests have no keys and store nothing.
         object: ObjectKind::Ids,
         make: &|_| Box::new(echo::EchoWorkload::default()),
         ..BASE
@@ -601,7 +628,7 @@ pub static WORKLOADS: &[WorkloadInfo] = &[
         name: "log",
         about: "messages are sent to logs and polled by offset; none is lost or moved",
         operations: &[offset_log::SEND, offset_log::POLL],
-        // This judge is for a history whose header says `log`. Runs use another; see
+        // `verify` looks up this judge for a history whose header says `log`. Runs use another; see
         // `judge_of_run`.
         judge: Judge::History(Checker::Order(Spec::Log)),
         object: ObjectKind::Logs,
@@ -753,11 +780,12 @@ impl WorkloadInfo {
     /// Returns the workload as a source of operations for simulations. Simulations are short, so
     /// they use few keys, and begin at a varying point in the sequence of a protocol's own calls.
     pub fn for_simulator(&'static self) -> SimWorkload {
+        // The number of operations that are generated for each simulation.
         const DRAWN: usize = 128;
         let draw = move |seed: u64| {
             let (keys, keys_from, skipped) = match self.object {
-                // A protocol gets 1 to 3 keys, and skips up to 39 calls. The first key is
-                // `keys_from + 1`, so its keys begin at 0.
+                // A protocol gets 1 to 3 keys, and skips up to 39 calls. Its ordinary keys begin
+                // after `keys_from`, so -1 makes them begin at 0.
                 ObjectKind::Custom(_) => (1 + seed % 3, -1, seed / 3 % 40),
                 ObjectKind::Keys => (1, 0, 0),
                 _ => (4, 0, 0),
@@ -802,9 +830,8 @@ impl WorkloadInfo {
         }
     }
 
-    /// Returns whether the workload's object has a specification of its own, which a user's
-    /// protocol in Rust supplies. Such a workload has [`ObjectKind::Custom`]. In contrast,
-    /// [`ObjectKind::Own`] and the field `own` concern the programs that a manifest names.
+    /// Returns whether this is the workload of a user's protocol in Rust, and its object is not one
+    /// of the well-known ones. The protocol then supplies the specification, or has none.
     pub fn is_own(&self) -> bool {
         matches!(
             self.judge,
@@ -812,8 +839,12 @@ impl WorkloadInfo {
         )
     }
 
-    /// The judge of the workload's runs. It differs from `judge` for `log`, because a history with
-    /// that name in its header has `append` and `read`.
+    /// Returns the judge of the workload's runs.
+    ///
+    /// This differs from `judge` only for `log`, a name with two meanings. In the header of a
+    /// history, it means a log with `append` and `read`, and `judge` is for such a file. The
+    /// workload of that name has `send` and `poll` instead, so its runs need another checker, and
+    /// write another header.
     pub fn judge_of_run(&self) -> Judge {
         match self.object {
             ObjectKind::Logs => Judge::History(Checker::OffsetLog),
@@ -821,8 +852,8 @@ impl WorkloadInfo {
         }
     }
 
-    /// Returns whether the operations are the user's own. Their names then mean nothing to
-    /// Tribunal.
+    /// Returns whether a manifest's programs define the operations. Their names then mean nothing
+    /// to Tribunal.
     pub fn has_own_operations(&self) -> bool {
         self.object == ObjectKind::Own
     }
@@ -846,9 +877,11 @@ impl WorkloadInfo {
         ) && !self.is_own()
     }
 
-    /// Returns whether any number of clients can come and go. The clients of a lock or a model keep
-    /// state between operations, and the search for a user's own specification may not cope with
-    /// many clients. Jobs come at the pace of their workers.
+    /// Returns whether any number of clients can come and go. Among the exceptions:
+    ///
+    /// - The clients of a lock, and those of a user's programs, keep state between operations.
+    /// - With the specification of a user's protocol, the checker may not cope with many clients.
+    /// - Jobs come at the pace of the system's own workers.
     pub fn can_have_many_clients(&self) -> bool {
         use ObjectKind::{Custom, Detectors, Jobs, Locks, Own, Tests};
         !matches!(
@@ -873,7 +906,8 @@ impl WorkloadInfo {
     /// Returns whether a healthy node refuses the operation with this name if its condition does
     /// not hold.
     pub fn is_conditional(&self, f: &str) -> bool {
-        self.is_register() && f == "cas" || self.refusable.contains(&f)
+        let is_cas = self.is_register() && f == "cas";
+        is_cas || self.refusable.contains(&f)
     }
 
     /// The keys of an operation. If a workload has a single object, its key is nil.
@@ -952,8 +986,9 @@ impl WorkloadInfo {
         }
     }
 
-    /// The header of the workload's histories. A cas that has found another value is recorded as
-    /// `ok` with `false`, so a failed cas says nothing about the value.
+    /// Returns the header of the workload's histories. Its field `failed_cas` keeps its default, by
+    /// which a failed cas says nothing about the value. That is right here, because a run records a
+    /// cas that found another value as `ok` with `false`.
     pub fn header(&self, initial: Value) -> Header {
         Header {
             initial,

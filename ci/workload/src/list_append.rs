@@ -2,6 +2,9 @@
 //!
 //! No key gets the same value twice, so a read identifies the write that it saw. The read of a list
 //! shows every version of the key, in order.
+//!
+//! A `KeyPool` has a few slots with the keys in use, and replaces each key after some operations. A
+//! replaced key is *idle*: nobody writes it any more.
 
 use rand::RngExt;
 use rand_chacha::ChaCha8Rng;
@@ -16,9 +19,9 @@ use super::{Contest, LoadParams, Workload};
 /// runs with large values have bulk writes.
 const BULK_KEYS: usize = 32;
 
-/// The number of transactions before the first bulk write. Each later bulk write comes after
-/// [`BULK_FACTOR`] times as many. So a short run has some, and a long run has few more keys to read
-/// in the end.
+/// The number of the transaction that is the first bulk write. Each later one has [`BULK_FACTOR`]
+/// times that number: 10, 40, 160 and so on. So even a short run has some. But a long run does not
+/// have many, which matters because all their keys must be read at its end.
 const FIRST_BULK: u64 = 10;
 const BULK_FACTOR: u64 = 4;
 
@@ -27,6 +30,7 @@ pub struct ListAppend {
     params: LoadParams,
     /// The micro-operation that changes a key: `append` or `w`.
     change: &'static str,
+    /// Chooses a slot of `keys`, uniformly or with a preference for a few.
     spread: Distribution,
     worker_streams: Vec<ChaCha8Rng>,
     keys: KeyPool,
@@ -54,10 +58,13 @@ impl ListAppend {
     fn draw_micro(&mut self, worker: usize) -> Value {
         let stream = &mut self.worker_streams[worker];
         let reads = self.params.txns.reads.draw(stream);
+        // Now and then, read an idle key. It shows a lost write, which the next write to a busy key
+        // might hide.
         if let Some(idle) = self.keys.draw_idle(stream).filter(|_| reads) {
             return read(idle);
         }
-        let key = self.keys.take(self.spread.draw(stream));
+        let slot = self.spread.draw(stream);
+        let key = self.keys.take(slot);
         if reads {
             return read(key);
         }
@@ -83,8 +90,8 @@ impl Workload for ListAppend {
             return self.write_in_bulk();
         }
 
-        let most = self.params.txns.keys.max(1);
-        let length = self.worker_streams[worker].random_range(1..=most);
+        let length_max = self.params.txns.keys.max(1);
+        let length = self.worker_streams[worker].random_range(1..=length_max);
         txn((0..length).map(|_| self.draw_micro(worker)).collect())
     }
 
@@ -97,7 +104,9 @@ impl Workload for ListAppend {
     /// key first, so that two transactions that miss each other form a cycle.
     fn contest(&mut self, changes: usize) -> Option<Contest> {
         let key = self.keys.allocate();
-        let changes = (0..changes).map(|_| match self.params.txns.keys {
+        // A transaction can read first only if it may have more than one micro-operation.
+        let length_max = self.params.txns.keys;
+        let changes = (0..changes).map(|_| match length_max {
             ..=1 => self.write_to(key),
             _ => txn(vec![read(key), self.write(key)]),
         });

@@ -1,4 +1,15 @@
-//! A run as a few lines for the terminal: rate, latency and faults over time.
+//! Draws a finished run as a chart for the terminal, with time from left to right:
+//!
+//! ```text
+//! ok/s       ███▇▃  ▅▇▇█▆▁ ▄▇███  up to 1077
+//! p95        ▂▂▂▃█  ▆▃▂▂▃█ ▅▂▂▂▂  up to 212.0 ms
+//! db leader  db-1---db-2--------
+//! db             ===    ===       kill pause
+//!            0 s          20.0 s
+//! ```
+//!
+//! Each row below the first two consists of `Bar`s. A bar may begin with a *word* (`db-1`), goes on
+//! with its *filler* (`-` or `=`), and may add a *label* (`kill`) to the end of its row.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
@@ -66,7 +77,7 @@ impl Bar<'_> {
 }
 
 /// Draws a row for each kind of fault. For a system of services, draws one for each node and edge.
-pub fn chart(data: &PlotData, widest: usize) -> String {
+pub fn chart(data: &PlotData, max_width: usize) -> String {
     let rows = if data.services.is_empty() {
         FaultRows::ByKind
     } else {
@@ -74,14 +85,15 @@ pub fn chart(data: &PlotData, widest: usize) -> String {
     };
     draw(
         data,
-        widest,
+        max_width,
         rows,
         command_bars("maintenance", &data.maintenance),
     )
 }
 
-/// Draws all faults in one row if there would be many.
-pub fn short_chart(data: &PlotData, widest: usize) -> String {
+/// Like `chart`, but lower: has a row for each kind of fault or each service, or a single row if
+/// those would be too many.
+pub fn short_chart(data: &PlotData, max_width: usize) -> String {
     let (rows, rows_max) = if data.services.is_empty() {
         (FaultRows::ByKind, FAULT_ROWS_MAX)
     } else {
@@ -90,14 +102,14 @@ pub fn short_chart(data: &PlotData, widest: usize) -> String {
 
     let names = BTreeSet::from_iter(fault_bars(data, rows).into_iter().map(|bar| bar.row));
     if names.len() > rows_max {
-        return draw(data, widest, FaultRows::One, Vec::new());
+        return draw(data, max_width, FaultRows::One, Vec::new());
     }
-    draw(data, widest, rows, Vec::new())
+    draw(data, max_width, rows, Vec::new())
 }
 
 fn draw<'a>(
     data: &'a PlotData,
-    widest: usize,
+    max_width: usize,
     fault_rows: FaultRows,
     last_bars: Vec<Bar<'a>>,
 ) -> String {
@@ -107,21 +119,27 @@ fn draw<'a>(
     bars.extend(command_bars("commands", &data.commands));
     bars.extend(last_bars);
     let lengths = bars.iter().map(|bar| bar.row.chars().count());
-    let beside = lengths.fold("ok/s".len(), usize::max).min(NAME_WIDTH_MAX);
-    let width = widest.saturating_sub(beside + LABEL_WIDTH).clamp(10, 72);
+    let name_width = lengths.fold("ok/s".len(), usize::max).min(NAME_WIDTH_MAX);
+    // The number of columns for the time between the names and the labels.
+    let width = max_width
+        .saturating_sub(name_width + LABEL_WIDTH)
+        .clamp(10, 72);
 
     remove_crowded_rows(&mut bars, width);
 
-    let parts = merge_buckets(&data.parts, width);
+    // `data.parts` divides the run into equal intervals. Merge them into one for each column.
+    let columns = merge_buckets(&data.parts, width);
     let mut rows = vec![
-        ("ok/s", rate_row(data, &parts)),
-        ("p95", latency_row(&parts)),
+        ("ok/s", rate_row(data, &columns)),
+        ("p95", latency_row(&columns)),
     ];
     rows.extend(bar_rows(&bars, data.length_ms, width));
     let end = format!("{:.1} s", data.length_ms / 1_000.0);
     rows.push(("", format!("0 s{end:>width$}", width = width - 3)));
 
-    let row = |(name, line): (&str, String)| format!("{:beside$}  {line}", cut_name(name, beside));
+    let row = |(name, line): (&str, String)| {
+        format!("{:name_width$}  {line}", cut_name(name, name_width))
+    };
     rows.into_iter().map(row).collect::<Vec<_>>().join("\n")
 }
 
@@ -139,23 +157,23 @@ fn remove_crowded_rows(bars: &mut Vec<Bar<'_>>, width: usize) {
     });
 }
 
-fn rate_row(data: &PlotData, parts: &[TimeBucket]) -> String {
-    let served = paced_rates(data, parts);
+fn rate_row(data: &PlotData, columns: &[TimeBucket]) -> String {
+    let served = capped_successes(data, columns);
     let seconds = (data.length_ms / 1_000.0).max(0.001);
-    // `served` counts the operations in each interval. Convert the highest count to a rate per
+    // `served` counts the operations in each column. Convert the highest count to a rate per
     // second.
-    let most = served.iter().copied().fold(0.0, f64::max) * parts.len() as f64 / seconds;
+    let most = served.iter().copied().fold(0.0, f64::max) * columns.len() as f64 / seconds;
 
-    let mut pairs = parts.iter().zip(&served);
-    let is_cut = pairs.any(|(part, shown)| f64::from(part.ok) > *shown);
-    let scale = if is_cut { "█ ≥" } else { "up to" };
+    let mut pairs = columns.iter().zip(&served);
+    let is_capped = pairs.any(|(column, shown)| f64::from(column.ok) > *shown);
+    let scale = if is_capped { "█ ≥" } else { "up to" };
     format!("{}  {scale} {most:.0}", sparkline(&served))
 }
 
-fn latency_row(parts: &[TimeBucket]) -> String {
+fn latency_row(columns: &[TimeBucket]) -> String {
     // Use a logarithmic scale, because latencies differ by orders of magnitude.
-    let slow = Vec::from_iter(parts.iter().map(|part| (part.p95 as f64 + 1.0).log10()));
-    let slowest = parts.iter().map(|part| part.p95).max().unwrap_or(0) as f64 / 1_000.0;
+    let slow = Vec::from_iter(columns.iter().map(|it| (it.p95 as f64 + 1.0).log10()));
+    let slowest = columns.iter().map(|it| it.p95).max().unwrap_or(0) as f64 / 1_000.0;
     format!("{}  up to {slowest:.1} ms", sparkline(&slow))
 }
 
@@ -196,14 +214,15 @@ fn fault_bars(data: &PlotData, rows: FaultRows) -> Vec<Bar<'_>> {
     let mut bars = Vec::new();
     for fault in data.faults.iter().filter(|fault| fault.effective) {
         let targets = fault.targets.iter();
-        let mut own = Vec::from_iter(targets.filter_map(|it| bar_of_target(data, fault, it, rows)));
-        if own.is_empty() {
-            own.push(match rows {
+        let mut new_bars =
+            Vec::from_iter(targets.filter_map(|it| bar_of_target(data, fault, it, rows)));
+        if new_bars.is_empty() {
+            new_bars.push(match rows {
                 FaultRows::One => Bar::of_fault(fault, "faults", ""),
                 _ => Bar::of_fault(fault, &fault.kind, ""),
             });
         }
-        bars.extend(own);
+        bars.extend(new_bars);
     }
 
     // Nodes come in the order of the manifest, and edges after them.
@@ -299,22 +318,24 @@ fn labels_of(bars: &[Bar<'_>], row: &str) -> String {
     format!("  {text}")
 }
 
-/// The number of successful operations in each interval. The first burst of contention and the
-/// final reads are capped at the highest interval between them, because they would flatten the rest
-/// of the chart.
-fn paced_rates(data: &PlotData, parts: &[TimeBucket]) -> Vec<f64> {
-    let place = |ms: f64| ms / data.length_ms * parts.len() as f64;
+/// Returns the number of successful operations in each column.
+///
+/// A run begins with a burst of contention (its `pressure`), and ends with the final reads. Neither
+/// has a rate limit, so they would flatten the rest of the chart. They are capped at the highest
+/// column between them.
+fn capped_successes(data: &PlotData, columns: &[TimeBucket]) -> Vec<f64> {
+    let place = |ms: f64| ms / data.length_ms * columns.len() as f64;
     let from = data
         .pressure_end_ms
         .map_or(0, |ms| place(ms).ceil() as usize);
     let until = data
         .final_reads_ms
-        .map_or(parts.len(), |ms| place(ms) as usize);
-    let paced = parts.iter().take(until).skip(from);
+        .map_or(columns.len(), |ms| place(ms) as usize);
+    let between = columns.iter().take(until).skip(from);
 
-    let highest = paced.map(|part| part.ok).max().filter(|ok| *ok > 0);
-    let cut = |part: &TimeBucket| f64::from(part.ok.min(highest.unwrap_or(u32::MAX)));
-    parts.iter().map(cut).collect()
+    let highest = between.map(|it| it.ok).max().filter(|ok| *ok > 0);
+    let cap = |column: &TimeBucket| f64::from(column.ok.min(highest.unwrap_or(u32::MAX)));
+    columns.iter().map(cap).collect()
 }
 
 /// Combines the intervals of a run until they fit the width.

@@ -1,4 +1,10 @@
-//! Tracks the progress of an unfinished run, by reading the new part of its history.
+//! The progress that `tribunal serve` shows for a run without a verdict, which is either still
+//! running or was stopped early.
+//!
+//! The only source is the run's history file, which grows by one line of JSON for each event. Each
+//! time the list of runs is requested, `read_more` reads the lines that were added since. `summary`
+//! then gives a line such as `120 ok, 3 fail, 1 info; now: kill n1 n3`, and `chart` shows the last
+//! minute.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::File;
@@ -10,34 +16,42 @@ use tribunal_histories::{Event, Kind, Process, Value};
 use tribunal_terminal::output::joined;
 use tribunal_terminal::sparkline::sparkline;
 
-/// The maximum number of bytes to read at once, so that a long history does not block the page.
+/// The maximum number of bytes that one call reads, so that a long history does not delay the
+/// response to the browser. Later calls read the rest.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// The number of seconds in the drawing.
-const SECONDS: u64 = 60;
+/// The number of seconds that the chart shows, with one character for each.
+const CHART_SECONDS: u64 = 60;
 
+/// The totals of the events that have been read from one history. Times count from the start of the
+/// run, and are in nanoseconds unless a field says otherwise.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct LiveProgress {
     /// The number of bytes of the history that have been read.
     #[serde(skip)]
     read: u64,
+    /// The number of operations that completed with `ok`. `fail` and `info` count the other
+    /// outcomes.
     pub ok: u64,
     fail: u64,
     info: u64,
     /// The time of the last event, in seconds.
     pub seconds: f64,
-    /// The active faults, each with its id and its label.
+    /// The faults that have begun and not ended, each with its id and a label such as `kill n1 n3`.
     open: Vec<(Option<u64>, String)>,
-    /// The time at which each client began its current operation.
+    /// For each client process, the time at which it invoked its current operation.
     #[serde(skip)]
     begun: HashMap<u64, u64>,
-    /// The number of successful operations and their total latency, for each recent second.
+    /// For each second of the chart, the number of operations that completed with `ok` in it, and
+    /// the sum of their latencies.
     #[serde(skip)]
     recent: BTreeMap<u64, (u32, u64)>,
 }
 
 impl LiveProgress {
-    /// Reads the new events. An incomplete line waits for the next call.
+    /// Reads the events that were added to the history at `path` since the last call. The run may
+    /// be in the middle of writing a line, so a line without a newline is left for the next call.
+    /// Lines that are not events are skipped.
     pub fn read_more(&mut self, path: &Path) {
         let Ok(mut file) = File::open(path) else {
             return;
@@ -59,14 +73,17 @@ impl LiveProgress {
     fn add(&mut self, event: &Event) {
         self.seconds = event.time as f64 / 1e9;
         if event.process == Process::Nemesis {
+            // A fault has two events with the same id in `event.fault`. Their field `edge` is
+            // `begin` in the first, and `end` in the second.
             match event.field("edge") {
                 Some(Value::Text(edge)) if edge == "begin" => {
                     self.open.push((event.fault, fault_label(event)));
                 }
-                _ => self.open.retain(|(fault, _)| *fault != event.fault),
+                _ => self.open.retain(|(id, _)| *id != event.fault),
             }
             return;
         }
+
         if let Process::Client(process) = event.process {
             match event.kind {
                 Kind::Invoke => drop(self.begun.insert(process, event.time)),
@@ -81,45 +98,57 @@ impl LiveProgress {
         }
     }
 
+    /// Adds a successful operation to the chart, and forgets the seconds that have left the chart.
     fn on_completion(&mut self, event: &Event, process: u64) {
-        let second = event.time / 1_000_000_000;
-        let begun = self.begun.remove(&process).unwrap_or(event.time);
+        let now_second = event.time / 1_000_000_000;
+        let invoked_at = self.begun.remove(&process).unwrap_or(event.time);
         if event.kind == Kind::Ok {
-            let (ok, took) = self.recent.entry(second).or_default();
-            *ok += 1;
-            *took += event.time.saturating_sub(begun);
+            let (ok_count, total_latency) = self.recent.entry(now_second).or_default();
+            *ok_count += 1;
+            *total_latency += event.time.saturating_sub(invoked_at);
         }
-        self.recent.retain(|&at, _| at + SECONDS > second);
+        self.recent
+            .retain(|&second, _| second + CHART_SECONDS > now_second);
     }
 
-    /// Rate and latency over the last minute, as two lines of block characters.
+    /// Draws the rate and the mean latency of successful operations, for the minute up to the last
+    /// event:
+    ///
+    /// ```text
+    /// ok/s  ███▁▁▆██  up to 950
+    /// mean  ▁▁▁▁▁█▂▁  up to 80.0 ms
+    /// ```
     pub fn chart(&self) -> String {
-        let now = self.seconds as u64;
-        let seconds = (now + 1).saturating_sub(SECONDS)..=now;
-        let all = seconds.map(|at| self.recent.get(&at).copied().unwrap_or_default());
-        let (rates, latencies): (Vec<f64>, Vec<f64>) = all
-            .map(|(ok, took)| (f64::from(ok), took as f64 / 1e6 / f64::from(ok.max(1))))
-            .unzip();
-        let most = |values: &[f64]| values.iter().copied().fold(0.0, f64::max);
+        let last_second = self.seconds as u64;
+        let first_second = (last_second + 1).saturating_sub(CHART_SECONDS);
+        let (mut rates, mut latencies_ms) = (Vec::new(), Vec::new());
+        for second in first_second..=last_second {
+            let (ok_count, total_latency) = self.recent.get(&second).copied().unwrap_or_default();
+            rates.push(f64::from(ok_count));
+            // A second without successes gets a latency of 0.
+            latencies_ms.push(total_latency as f64 / 1e6 / f64::from(ok_count.max(1)));
+        }
+
+        let peak = |values: &[f64]| values.iter().copied().fold(0.0, f64::max);
         format!(
             "ok/s  {}  up to {:.0}\nmean  {}  up to {:.1} ms",
             sparkline(&rates),
-            most(&rates),
-            sparkline(&latencies),
-            most(&latencies)
+            peak(&rates),
+            sparkline(&latencies_ms),
+            peak(&latencies_ms)
         )
     }
 
-    /// Describes the progress in words. For a run that has ended, it includes the faults that were
-    /// active at its end.
+    /// Returns the counts of operations and the active faults, as one line. For a run that has
+    /// stopped, these are the faults that were active when it stopped.
     pub fn summary(&self, is_running: bool) -> String {
         let counts = format!("{} ok, {} fail, {} info", self.ok, self.fail, self.info);
         if self.open.is_empty() {
             return counts;
         }
         let when = if is_running { "now" } else { "ended during" };
-        let open = joined(self.open.iter().map(|(_, name)| name), ", ");
-        format!("{counts}; {when}: {open}")
+        let faults = joined(self.open.iter().map(|(_, label)| label), ", ");
+        format!("{counts}; {when}: {faults}")
     }
 }
 

@@ -1,4 +1,10 @@
 //! `tribunal replay` of a failed run: answers whether the failure is gone.
+//!
+//! Real processes do not fail every time, so one exact repetition would prove little. The caller
+//! therefore passes several plans, each for one run. Usually, the first has many rounds of only the
+//! *suspects*: the few scenarios that most likely caused the failure. The last has all scenarios of
+//! the failed run. This module runs the plans in order, and says in which round the failure came
+//! back, or in how many it did not.
 
 use std::path::Path;
 use std::time::Instant;
@@ -29,10 +35,12 @@ pub struct ReplayReport {
 /// The answer to whether the failure is gone.
 #[derive(Serialize)]
 pub struct ReplayAnswer {
+    /// The answer as a sentence.
     pub says: String,
-    /// The number of the round that failed, or else the number of rounds in which all steps got
-    /// what they waited for. Both count through all runs of the replay.
+    /// The rounds of all runs together, up to the failure if there was one. In a run that did not
+    /// fail, a round counts only if none of its `await` steps ran out of time.
     rounds: usize,
+    /// The share of rounds that failed when `shrink` measured it, if it did.
     used_to_fail: Option<RoundRate>,
 }
 
@@ -43,30 +51,38 @@ pub async fn run_until_failure(
     interrupt: Interrupt,
     began: Instant,
 ) -> anyhow::Result<ReplayReport> {
-    let mut deciding: Option<RunReport> = None;
+    let mut worst: Option<RunReport> = None;
     let mut rounds = 0;
     for (number, plan) in (1..).zip(plans) {
-        eprintln!("run {number} of at most {}: {}", plans.len(), summary(plan));
+        eprintln!(
+            "run {number} of at most {}: {}",
+            plans.len(),
+            describe_plan(plan)
+        );
         let progress = RunProgress::new(Instant::now(), None);
         let stop = interrupt.clone();
-        // `false`: do not leave the cluster running.
-        let (report, _) = single::run(plan, FaultSource::Plan, out, false, stop, progress).await?;
+        let leave_running = false;
+        let (report, _) =
+            single::run(plan, FaultSource::Plan, out, leave_running, stop, progress).await?;
 
-        // A scenario with fresh nodes takes a separate run for each round. `earlier_rounds.met`
-        // counts the successful rounds before the run of this report.
+        // A scenario may ask for fresh nodes in each round. The cluster is then started many times,
+        // and the report is that of its last start. `earlier_rounds` counts the rounds before it.
         rounds += report.earlier_rounds.met as usize + count_rounds(plan, &report);
         let verdict = report.verdict;
         // Keep the first report with the worst verdict.
-        if deciding.as_ref().is_none_or(|it| it.verdict < verdict) {
-            deciding = Some(report);
+        if worst.as_ref().is_none_or(|it| it.verdict < verdict) {
+            worst = Some(report);
         }
-        // After Ctrl-C between two runs, the next one ends at once, and is not valid.
-        if verdict == Conclusion::Invalid || verdict == Conclusion::Unknown && interrupt.is_set() {
+        // Do not stop after a valid run, even after Ctrl-C: the replay would be valid without
+        // having tried all plans. The next run then ends at once as unknown, and so does the
+        // replay.
+        let was_interrupted = verdict == Conclusion::Unknown && interrupt.is_set();
+        if verdict == Conclusion::Invalid || was_interrupted {
             break;
         }
     }
 
-    let mut report = deciding.expect("a replay has at least one run");
+    let mut report = worst.expect("a replay has at least one run");
     folder::point_latest(out, &report.run);
     report.seconds = began.elapsed().as_secs_f64();
 
@@ -80,9 +96,11 @@ pub async fn run_until_failure(
 }
 
 /// Describes the scenarios of a plan in a few words, for the progress line.
-fn summary(plan: &Plan) -> String {
+fn describe_plan(plan: &Plan) -> String {
+    // The playlist holds the scenarios. A plan without one has a schedule of faults at fixed times.
     match plan.faults.playlist.as_ref().map(|it| &it.scripts) {
         None => "the whole schedule, as one round".to_owned(),
+        // A plan of suspects never has this many, so this is the plan with all scenarios.
         Some(all) if all.len() > SUSPECTS_MAX => "all scenarios, in their order".to_owned(),
         Some(few) => joined(
             few.iter().map(|it| format!("{} {}×", it.name, it.rounds)),
@@ -91,8 +109,8 @@ fn summary(plan: &Plan) -> String {
     }
 }
 
-/// Counts the rounds of one run: up to the suspected round if the run failed, or else the rounds
-/// that met their waits.
+/// Counts the rounds of one run. A failed run counts up to the round that most likely caused the
+/// failure. Any other run counts the rounds in which no `await` step ran out of time.
 fn count_rounds(plan: &Plan, report: &RunReport) -> usize {
     // `suspects` are the indices of the rounds that may have caused the failure, the likeliest
     // first. An index counts from 0, and a round's number from 1.

@@ -1,16 +1,19 @@
-//! `tribunal run`, `tribunal soak` and `tribunal replay`.
+//! The entry points of `tribunal run`, `tribunal soak` and `tribunal replay`.
+//!
+//! Each command gets a `Plan`, which holds all options and scenarios of a run, from the flags or
+//! from an earlier run's folder. Then `single` executes one run, or `series` executes many.
 
 use std::path::Path;
 use std::time::Instant;
 
-use tribunal_campaign::crashes::KEPT;
+use tribunal_campaign::crashes::KEPT as KEPT_DISK_FILE;
 use tribunal_campaign::replay::{join_runs, plan_runs};
 use tribunal_campaign::run::FaultSource;
 use tribunal_campaign::{block_on, read_plan};
 use tribunal_cluster::prepare_machine;
 use tribunal_cluster::progress::RunProgress;
 use tribunal_plan::{Plan, folder};
-use tribunal_report::files::{OUT, PATH};
+use tribunal_report::files::{OUT, PATH as COUNTEREXAMPLE_FILE};
 use tribunal_report::run::RunReport;
 use tribunal_report::saved::SavedReport;
 use tribunal_report::tested_program::TestedImage;
@@ -23,13 +26,20 @@ use super::replay::{ReplayReport, run_until_failure};
 use super::series::{self, RunSeries};
 use super::{ReplayArgs, RunArgs, SoakArgs, crashes, path_replay, single};
 
+/// The steps from the seed of one run to that of the next, for `run_series`.
+const NEXT_SEED: u32 = 1;
+const SAME_SEED: u32 = 0;
+
 pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     // This raises the limit on open files, and enters a network namespace if the plan needs one.
     let plan = prepare_machine(args.common.campaign()?, args.leave_running)?;
     if let Some(file) = args.common.campaign_file() {
         single::print_system_folder(&plan);
-        if plan.faults.scenario_file.is_some() && plan.faults.playlist.is_none() {
+        let file_has_scenarios = plan.faults.scenario_file.is_some();
+        let plan_has_scenarios = plan.faults.playlist.is_some();
+        // Only a flag that chooses faults keeps the file's scenarios out of the plan.
+        if file_has_scenarios && !plan_has_scenarios {
             eprintln!(
                 "note: your flags for faults replace the scenarios of {}",
                 file.display()
@@ -43,8 +53,7 @@ pub fn run(args: RunArgs, format: OutputFormat, detail: Detail) -> anyhow::Resul
     if args.leave_running {
         refuse!("--leave-running works with a single run, not with --seed-count");
     }
-    // Each run's seed is 1 higher than the last.
-    run_series(&plan, out, (args.seed_count, 1), format)
+    run_series(&plan, out, args.seed_count, NEXT_SEED, format)
 }
 
 pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion> {
@@ -53,13 +62,13 @@ pub fn soak(args: &SoakArgs, format: OutputFormat) -> anyhow::Result<Conclusion>
         refuse!("--shard needs --seed, so that all hosts count from the same one");
     }
     let mut plan = Plan::resolve(&options)?;
-    // A swarm varies the runs at random. Some of them hold a long, silent partition, so give them
-    // the virtual network if this host allows it.
+    // With `--swarm`, the soak varies its runs, and in some a node loses all its packets for a
+    // minute. Only the virtual network (`--net switch`) can drop packets, so prefer it.
     if args.swarm {
         tribunal_campaign::steering::prefer_switch(&mut plan, args.limit.0);
     }
-    // `false`: do not leave the cluster running.
-    let plan = prepare_machine(plan, false)?;
+    let leave_running = false;
+    let plan = prepare_machine(plan, leave_running)?;
     let series = block_on(async { series::soak(&plan, args, listen_for_interrupt()?).await })??;
     let verdict = series.print(format, RunSeries::show)?;
     if verdict == Conclusion::Valid {
@@ -75,7 +84,7 @@ pub fn replay(
 ) -> anyhow::Result<Conclusion> {
     let began = Instant::now();
     // A counterexample from the model checker or the simulator.
-    if args.run.is_file() || args.run.join(PATH).is_file() {
+    if args.run.is_file() || args.run.join(COUNTEREXAMPLE_FILE).is_file() {
         if args.times > 1 {
             refuse!(
                 "a counterexample repeats exactly, so --times is only for runs with faults; leave it out"
@@ -88,28 +97,33 @@ pub fn replay(
         return path_replay::run(&args.run, &out, format);
     }
     // A disk that `crashes` kept.
-    if args.run.join(KEPT).is_file() {
+    if args.run.join(KEPT_DISK_FILE).is_file() {
         return crashes::replay(&args, format);
     }
+
     // Any other folder is a run with faults.
-    let plan = prepare_machine(read_plan(&args.run, "replay")?, false)?;
+    let leave_running = false;
+    let plan = prepare_machine(read_plan(&args.run, "replay")?, leave_running)?;
     single::print_system_folder(&plan);
     note_changed_images(&plan, &args.run);
     let out = folder::out_for(args.out.clone(), &args.run);
 
     let failure =
         SavedReport::of_run(&args.run).filter(|it| it.verdict == Some(Conclusion::Invalid));
-    let plans = failure.map(|it| plan_runs(&plan, &it)).transpose()?;
-    // `plans` is `None` unless the original run failed. A series with step 0 repeats one seed.
-    match (plans, args.times) {
-        (None, 1) => run_and_show(&plan, &out, false, format, detail, began),
-        (None, times) => run_series(&plan, &out, (times, 0), format),
+    // A failure may be rare, so a failed run gets several plans to reproduce it. Usually, the first
+    // repeats only the scenarios that most likely caused it, and the last has all scenarios.
+    let reproductions = failure.map(|it| plan_runs(&plan, &it)).transpose()?;
+    match (reproductions, args.times) {
+        // The original run did not fail, so just repeat it.
+        (None, 1) => run_and_show(&plan, &out, leave_running, format, detail, began),
+        (None, times) => run_series(&plan, &out, times, SAME_SEED, format),
         (Some(plans), 1) => block_on(async {
             let replay = run_until_failure(&plans, &out, listen_for_interrupt()?, began).await?;
             output::emit(format, &replay, || show_replay(&replay, detail))?;
             Ok(replay.report.verdict)
         })?,
-        (Some(plans), times) => run_series(&join_runs(&plans), &out, (times, 0), format),
+        // `--times` counts how many equal runs fail, so join the plans' scenarios into one plan.
+        (Some(plans), times) => run_series(&join_runs(&plans), &out, times, SAME_SEED, format),
     }
 }
 
@@ -182,19 +196,23 @@ fn show(report: &RunReport, detail: Detail) -> String {
     text
 }
 
-/// Runs a series and prints its summary. `times` is the number of runs and the step between seeds.
+/// Runs the plan `count` times, and prints the summary of all runs.
 fn run_series(
     plan: &Plan,
     out: &Path,
-    times: (u32, u32),
+    count: u32,
+    seed_step: u32,
     format: OutputFormat,
 ) -> anyhow::Result<Conclusion> {
-    let series = block_on(async { series::run(plan, out, times, listen_for_interrupt()?).await })??;
+    let series = block_on(async {
+        series::run(plan, out, (count, seed_step), listen_for_interrupt()?).await
+    })??;
     series.print(format, RunSeries::show)
 }
 
 fn listen_for_interrupt() -> anyhow::Result<Interrupt> {
-    let first = "healing, stopping and checking what was recorded";
-    // The first Ctrl-C prints `first`. The second ends the program, and prints the other text.
-    Interrupt::listen(first, "; `tribunal verify` checks the history")
+    let on_first_ctrl_c = "healing, stopping and checking what was recorded";
+    // The second Ctrl-C ends the program at once.
+    let on_second_ctrl_c = "; `tribunal verify` checks the history";
+    Interrupt::listen(on_first_ctrl_c, on_second_ctrl_c)
 }

@@ -1,8 +1,8 @@
-//! Runs one campaign with seed after seed: a fixed number of times (`run --seed-count`), or until
-//! the time is up (`soak`). The summary on disk is always current, even after an interruption.
+//! A *series*: many runs of one plan, with one summary.
 //!
-//! A soak can be split into *shards* or *parts*, which `merge` combines. With a *swarm*, each run
-//! gets randomly chosen options, and `Steering` picks the next run from the results so far.
+//! `run` makes a fixed number of runs, for `run --seed-count` and `replay --times`. The module
+//! `soak` makes runs until the time is up. Both collect their results in a `RunSeries`, and save
+//! its summary after each run. So the files are current even if the command is interrupted.
 
 mod soak;
 
@@ -39,11 +39,12 @@ pub struct RunSeries {
     /// The report of each run. Empty for `soak`, which has too many runs.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     runs: Vec<RunReport>,
-    /// The results so far: the verdicts, the failures and the coverage.
+    /// The summary as data: the verdicts so far, the failures and the coverage.
     #[serde(flatten)]
     what: Summary,
-    /// The summary as a text file. `page` is its HTML version.
+    /// The file with the summary as text.
     summary: PathBuf,
+    /// The file with the summary as HTML.
     page: PathBuf,
 }
 
@@ -59,17 +60,18 @@ pub async fn run(
     let began = Instant::now();
     let mut series = RunSeries::default();
     series.what.planned = Some(count);
+    // All needed kinds of fault begin as missed. Each run removes those that took effect in it.
     series.what.missed = needed_faults(plan)?;
     for number in 0..count {
         let plan = plan.in_series(u64::from(step) * u64::from(number));
         eprintln!("run {} of {count}, seed {}", number + 1, plan.seed);
         let progress = RunProgress::new(Instant::now(), None);
-        // `false`: do not leave the cluster running.
+        let leave_running = false;
         let run = single::run(
             &plan,
             FaultSource::Plan,
             out,
-            false,
+            leave_running,
             interrupt.clone(),
             progress,
         );
@@ -96,8 +98,8 @@ pub async fn run(
 
 /// Returns the kinds of fault that must take effect at least once in the series.
 fn needed_faults(plan: &Plan) -> anyhow::Result<BTreeSet<String>> {
-    // In a steered run, the soak has written the schedule to reach a trigger point, so the
-    // requested kinds do not apply.
+    // A soak *steers* some runs: it writes their faults itself, to reach or to hit a trigger point.
+    // Such a run does not try to have the kinds of fault that the user asked for.
     if plan.series.is_steered() {
         return Ok(BTreeSet::new());
     }
@@ -115,7 +117,8 @@ impl RunSeries {
         CliOutput::new(command, verdict, reason, self.what.time, self)
     }
 
-    /// Adds the random choices of one soak run to the coverage.
+    /// Records what one run of a soak has covered. `choices` are the values that the soak chose at
+    /// random for this run, such as its workload and its kinds of fault.
     fn add_choices(
         &mut self,
         choices: &[Choice],
@@ -130,12 +133,14 @@ impl RunSeries {
                 || effective.any(|fault| fault.fault.name() == choice.value);
             summary.covered.add(choice.clone(), is_covered.into());
 
+            // A needed kind of fault is missed from when it is first chosen until it takes effect.
             if summary.covered.runs_with(choice) == 0 && needed.contains(&choice.value) {
                 summary.missed.insert(choice.value.clone());
             }
         }
 
-        // Each maintenance command succeeded once before the load, so only a second success counts.
+        // A system may have maintenance commands, such as a backup, which run during the load. Each
+        // has already succeeded once before the load, so only a second success covers it.
         for counts in &report.maintenance {
             let choice = DrawnOption::Maintenance.with(&counts.name);
             summary.covered.add(choice, (counts.ok > 1).into());
@@ -151,9 +156,9 @@ impl RunSeries {
         passed: Duration,
         args: &SoakArgs,
     ) {
-        // `alike` is the number of runs with this failure so far, or `None` for a valid run.
-        let alike = self.what.add_run(report, passed);
-        if alike.is_some() {
+        // `None` for a valid run.
+        let runs_with_this_failure = self.what.add_run(report, passed);
+        if runs_with_this_failure.is_some() {
             let (verdict, seed, replay) = (report.verdict, report.seed, &report.replay);
             let mut kind = summary::failure_kind(report);
             if !choices.is_empty() {
@@ -162,9 +167,9 @@ impl RunSeries {
             let passed = HumanTime(passed).to_string();
             eprintln!("{passed:>9}  {verdict:7}  seed {seed}  {kind}  {replay}");
         }
-        match alike {
+        match runs_with_this_failure {
             _ if args.keeps_all() => {}
-            Some(alike) if alike > FULL_RUNS_MAX => keep_plan_only(&report.run),
+            Some(count) if count > FULL_RUNS_MAX => keep_plan_only(&report.run),
             Some(_) => {}
             None => {
                 // The folders of valid runs are removed, so the summary must not list them.

@@ -1,10 +1,18 @@
-//! `tribunal shrink`: reduces the campaign of a failed run. [`search`] chooses the next plan, and
-//! this module runs it. The folder of the smallest failing run is kept, and one for each other
-//! checker that reported a violation.
+//! `tribunal shrink`: turns a failed run into a short regression test.
 //!
-//! A round *meets* its waits if none of its `await` steps runs out of time, and otherwise *misses*
-//! one. A plan is *no test* if its runs can end with the verdict unknown: it might then not pass
-//! even after a fix.
+//! A *plan* holds all options and scenarios of a run. The module [`search`] proposes ever smaller
+//! plans, and `ShrinkRunner` runs them on real processes and says whether the original failure (the
+//! *target*) came back. The search begins with the *suspects*, the scenarios that most likely
+//! caused the failure. Then it goes through several *phases*, each of which leaves out something
+//! else.
+//!
+//! Real processes do not fail every time. So the search also measures how often the smallest plan
+//! fails. That plan is then saved as a campaign file, with enough rounds to fail 99 times in 100
+//! while the bug exists. A plan is *no test* if its runs can end as unknown, because it might then
+//! not pass even after a fix.
+//!
+//! Two kinds of run keep their folder: the smallest failing run, and one run for each other checker
+//! that reported a violation on the way.
 
 mod report;
 mod target;
@@ -49,36 +57,41 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
     let began = Instant::now();
     let recorded = read_plan(&args.run, "shrink")?;
     let (target, original) = failed_check(&args.run, &recorded.system.source)?;
-    // `false`: do not leave the cluster running.
-    let mut whole = prepare_machine(recorded, false)?;
+    let leave_running = false;
+    let mut whole = prepare_machine(recorded, leave_running)?;
     single::print_system_folder(&whole);
+    // All smaller plans must connect their nodes in the same way. Inside a network namespace, the
+    // whole plan has the virtual network. Nodes that share ports get it whatever the faults. Other
+    // nodes may have it only for one fault, which a smaller plan may drop, so ask for it
+    // explicitly.
     if is_inside() && !whole.system.info.shares_ports() {
-        // This process has entered a network namespace, so keep the virtual network. Otherwise,
-        // dropping the fault that needs it would change how the nodes are connected.
         whole.system.net = NetKind::Switch;
     }
     // Run on after a violation: the first wrong read does not show the kind of anomaly, but later
     // reads and probes do.
     whole.checks.stop_on_invalid = false;
 
+    // A *script* holds the steps of one scenario. `failed` has those of the failed run, and its
+    // suspects.
     let load = original.load_time().unwrap_or(whole.time.length.0);
     let failed = FailedScripts::of(&whole, &original)?;
     let before = PlanSize::of(&with_scripts(&whole, failed.all.clone()), load);
     let plans = first_tries(&whole, failed, load);
 
     let out = folder::out_for(args.out.clone(), &args.run);
-    // Resolve `latest` now, because new runs will change it.
+    // Resolve the link `latest` now, because new runs will change it. The user may have named the
+    // failed run by that link.
     let from = resolve_link(&args.run);
     let latest = out.join(LATEST);
     let latest = latest.exists().then(|| resolve_link(&latest));
-    let says = "ending with the smallest test so far";
-    let (interrupt, _runtime) = Interrupt::listen_blocking(says)?;
+    let on_interrupt = "ending with the smallest test so far";
+    let (interrupt, _runtime) = Interrupt::listen_blocking(on_interrupt)?;
     let limit = args.time_limit;
     eprintln!("{}: the check {target} failed; {before}", from.display());
     eprintln!(
         "looking for a short scenario that fails soon, for at most {limit}; Ctrl-C keeps the smallest so far"
     );
-    let mut runs = ShrinkRunner {
+    let mut runner = ShrinkRunner {
         out,
         target,
         interrupt,
@@ -86,8 +99,8 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         limit: limit.0,
         overhead: RUN_OVERHEAD,
         last_failure_time: None,
-        step: "the suspects",
-        counts_before_step: (0, 0),
+        phase: "the suspects",
+        counts_before_phase: (0, 0),
         count: 0,
         failing_run: None,
         kept: Vec::new(),
@@ -95,29 +108,32 @@ pub fn run(args: &ShrinkArgs, format: OutputFormat, detail: Detail) -> anyhow::R
         last_error: None,
         is_time_up: false,
     };
-    if let Some(found) = search::find_smallest(&mut runs, &plans, args.tries) {
-        let shrunk = runs.finish(from, before, found)?;
+    if let Some(found) = search::find_smallest(&mut runner, &plans, args.tries) {
+        let shrunk = runner.finish(from, before, found)?;
         output::emit(format, &shrunk, || shrunk.show(detail))?;
         return Ok(Conclusion::Invalid);
     }
 
     // The failure did not come back. Point `latest` where it pointed before.
     if let Some(latest) = latest {
-        folder::point_latest(&runs.out, &latest);
+        folder::point_latest(&runner.out, &latest);
     }
     // If no plan could run at all, report the error and not a verdict.
-    if let Some(error) = runs.last_error
-        && runs.count == 0
+    if let Some(error) = runner.last_error
+        && runner.count == 0
     {
         return Err(error);
     }
     let not_again = NotReproduced {
         run: from,
-        tries: runs.count,
+        tries: runner.count,
     };
-    let reason = match runs.interrupt.is_set() {
-        true => format!("interrupted before the check {} failed again", runs.target),
-        false => not_again.reason(&runs.target.to_string(), args, runs.is_time_up),
+    let reason = match runner.interrupt.is_set() {
+        true => format!(
+            "interrupted before the check {} failed again",
+            runner.target
+        ),
+        false => not_again.reason(&runner.target.to_string(), args, runner.is_time_up),
     };
     let shown = format!("verdict: unknown: {reason}");
     let (verdict, time) = (Conclusion::Unknown, began.elapsed());
@@ -159,10 +175,10 @@ struct ShrinkRunner {
     overhead: Duration,
     /// The time of the last failing run, which may have ended early.
     last_failure_time: Option<Duration>,
-    /// The name of the current step of the search, for progress lines.
-    step: &'static str,
-    /// The numbers of runs and of kept plans when the step began.
-    counts_before_step: (u32, usize),
+    /// The name of the current phase of the search, for progress lines.
+    phase: &'static str,
+    /// The numbers of runs and of kept plans when the phase began.
+    counts_before_phase: (u32, usize),
     /// The number of runs that have finished.
     count: u32,
     /// A failing run of the current plan, if possible with the original kind of anomaly.
@@ -178,7 +194,8 @@ struct ShrinkRunner {
 }
 
 impl PlanRunner for ShrinkRunner {
-    /// Runs a plan once, if that leaves time for `spare` more runs.
+    /// Runs a plan once, if that leaves time for `spare` more runs. The outcome counts the run's
+    /// rounds, and whether it failed the target's checker.
     fn run(&mut self, plan: &Plan, spare: u32) -> PlanOutcome {
         let Some(time) = self.time_for(plan, spare) else {
             self.is_time_up |= !self.interrupt.is_set();
@@ -244,24 +261,27 @@ impl PlanRunner for ShrinkRunner {
         }
     }
 
+    /// Begins the next phase of the search.
     fn begin_step(&mut self, name: &'static str) {
-        let (runs, kept) = self.counts_before_step;
-        // Report the previous step if it ran plans and kept none.
+        let (runs, kept) = self.counts_before_phase;
+        // Report the previous phase if it ran plans and kept none.
         if self.count > runs && self.kept.len() == kept {
             let runs = self.count - runs;
-            self.print_step(&format!("nothing smaller fails as soon; runs: {runs}"));
+            self.print_phase_result(&format!("nothing smaller fails as soon; runs: {runs}"));
         }
-        self.counts_before_step = (self.count, self.kept.len());
-        self.step = name;
+        self.counts_before_phase = (self.count, self.kept.len());
+        self.phase = name;
     }
 
+    /// Returns the index of the scenario in which the last kept plan failed.
     fn failed_script(&self) -> Option<usize> {
         let report = self.kept.last()?;
-        // The first suspect is the index of the round that most likely caused the failure. Its
-        // script is numbered from 1, and the result is an index.
-        Some(report.rounds[report.failed_in.as_ref()?.suspects[0]].script - 1)
+        let likeliest_round = report.failed_in.as_ref()?.suspects[0];
+        // The report numbers the scenarios from 1.
+        Some(report.rounds[likeliest_round].script - 1)
     }
 
+    /// Takes the search's decision on a plan, after all runs of that plan.
     fn on_decision(&mut self, plan: &Plan, tally: RunTally, is_kept: bool) {
         let Some(report) = self.failing_run.take() else {
             return;
@@ -278,7 +298,7 @@ impl PlanRunner for ShrinkRunner {
             eprintln!("  another kind of violation comes first, so any kind counts");
         }
         let size = PlanSize::of(plan, tally.time_to_fail());
-        self.print_step(&format!("{size}; failed in {} rounds", tally.rate()));
+        self.print_phase_result(&format!("{size}; failed in {} rounds", tally.rate()));
     }
 }
 
@@ -310,10 +330,14 @@ impl ShrinkRunner {
         }
     }
 
-    /// Prints the result of a step, with the elapsed time and the limit.
-    fn print_step(&self, what: &str) {
+    /// Prints the result of a phase, with the elapsed time and the limit.
+    fn print_phase_result(&self, what: &str) {
         let passed = HumanTime(self.began.elapsed()).to_string();
-        eprintln!("{passed:>8} of {}  {}: {what}", Time(self.limit), self.step);
+        eprintln!(
+            "{passed:>8} of {}  {}: {what}",
+            Time(self.limit),
+            self.phase
+        );
     }
 
     fn discard(&self, report: &RunReport) {
@@ -323,12 +347,20 @@ impl ShrinkRunner {
     fn execute(&self, plan: &Plan, time: Duration) -> anyhow::Result<RunReport> {
         let mut smaller = plan.clone();
         smaller.time.length = Time(time);
-        let place = format!("{}, run {}", self.step, self.count + 1);
+        let place = format!("{}, run {}", self.phase, self.count + 1);
         let progress = RunProgress::new(Instant::now(), Some(place));
         let (out, interrupt) = (&self.out, self.interrupt.clone());
-        // `false`: do not leave the cluster running.
-        let run = single::run(&smaller, FaultSource::Plan, out, false, interrupt, progress);
-        Ok(block_on(run)??.0)
+        let leave_running = false;
+        let run = single::run(
+            &smaller,
+            FaultSource::Plan,
+            out,
+            leave_running,
+            interrupt,
+            progress,
+        );
+        let (report, _) = block_on(run)??;
+        Ok(report)
     }
 
     /// Removes the folders of the larger runs with this failure, and rewrites the smallest run's
@@ -351,8 +383,9 @@ impl ShrinkRunner {
         let start = Duration::from_secs_f64(report.seconds_to_first_operation.unwrap_or(0.0));
         let time_to_pass = tally.time_to_pass(&test, start + test.load.pressure.0 + RUN_OVERHEAD);
         let name = in_line(&from.file_name().unwrap_or_default().to_string_lossy());
-        // The file's heading says how reliably it fails. `runs_needed` is `None` if the scripts can
-        // be repeated within one run.
+        // The file's heading says how reliably the test fails. Most scenarios get there with more
+        // rounds. Some, such as an upgrade, work only once on the same nodes. These need several
+        // runs with different seeds instead, and only then is `runs_needed` set.
         let promise = match tally.runs_needed(&test) {
             _ if !found.is_test => "It can end as unknown, so it is no test".to_owned(),
             _ if !tally.has_known_rate() => format!(
@@ -405,10 +438,13 @@ fn tally_rounds(report: &RunReport) -> RunTally {
     let from_ms = rounds.first().map_or(0, |it| it.from_ms);
     let until_ms = rounds.last().map_or(0, |it| it.until_ms);
 
-    // The failure itself may have kept the last round from meeting its waits, so that round never
-    // counts as missed. `report.earlier_rounds` has the rounds of earlier runs on fresh nodes.
-    let earlier = &rounds[..rounds.len().saturating_sub(1)];
-    let missed = earlier.len() - count_met(earlier);
+    // A round is *met* if none of its `await` steps ran out of time, and otherwise *missed*. The
+    // failure itself may have made the last round miss, so that round always counts as met.
+    let before_last = &rounds[..rounds.len().saturating_sub(1)];
+    let missed = before_last.len() - count_met(before_last);
+
+    // If each round has fresh nodes, `rounds` has only those of the last cluster, and
+    // `earlier_rounds` counts the rest.
     RunTally {
         runs: 1,
         rounds: (rounds.len() - missed) as u32 + report.earlier_rounds.met,

@@ -1,6 +1,14 @@
 //! The result file that a soak writes for `merge`. A soak can be split into shards, also called
 //! parts.
 //!
+//! Besides the results, the file identifies the whole soak in three ways:
+//!
+//! | field | holds | `merge` uses it to |
+//! |---|---|---|
+//! | `of` | a short name: `soak raft --seed 7` | label the results |
+//! | `words` | the command line, without `--shard` and `--out` | say how to run a missing shard |
+//! | `plan` | a digest of all options | join only shards of the same soak |
+//!
 //! A shard that is restarted keeps its results and continues with its next seeds. It runs for the
 //! rest of its time, or for the full time again if it had finished.
 
@@ -19,11 +27,11 @@ use super::SoakArgs;
 
 /// The flags that differ between the shards of one soak, or that only concern its output. Each
 /// takes a value.
-const OWN_FLAGS: [&str; 4] = ["--shard", "--out", "-o", "--format"];
+const UNSHARED_FLAGS: [&str; 4] = ["--shard", "--out", "-o", "--format"];
 
 /// The state of one shard, from which its result file is written.
 pub struct SoakPart {
-    /// The fields of the result file, without the results.
+    /// The fields that identify the soak and the shard. `()` stands in for the summary.
     head: ShardResult<()>,
     folder: PathBuf,
     /// The number of runs before the shard was restarted.
@@ -44,11 +52,10 @@ impl SoakPart {
     pub fn begin(plan: &Plan, args: &SoakArgs) -> anyhow::Result<(SoakPart, Option<Summary>)> {
         let bug = plan.system.bug.iter().map(|bug| format!(" --bug {bug}"));
         let (system, seed) = (&plan.system.info.name, plan.seed);
-        // The name of the whole soak, of which this is a part.
         let of = format!("soak {system}{} --seed {seed}", bug.collect::<String>());
 
-        // Use the options as typed, not the plan: one host may lack a kind of network that another
-        // has.
+        // Identify the soak by the options as typed, and not by `plan`. A plan also holds the kind
+        // of network that this host allows, so two shards of one soak could get different digests.
         let typed = args.common.options()?;
         let mut words =
             shared_words(std::env::args_os().map(|it| it.to_string_lossy().into_owned()));
@@ -60,14 +67,12 @@ impl SoakPart {
             seed: Some(seed),
             ..typed
         };
-        // The result file holds a digest of this text. `merge` joins only parts with the same
-        // digest.
-        let as_typed = format!("{options:?} {} {}", args.limit, args.swarm);
+        let text_to_digest = format!("{options:?} {} {}", args.limit, args.swarm);
 
         let mut part = SoakPart {
             head: ShardResult {
                 words,
-                ..ShardResult::new(of, as_typed, args.shard, ())
+                ..ShardResult::new(of, text_to_digest, args.shard, ())
             },
             folder: args.common.out.clone(),
             runs_before: 0,
@@ -116,8 +121,9 @@ impl SoakPart {
     ) -> anyhow::Result<()> {
         let seconds_left = self.limit.saturating_sub(passed).as_secs();
         let head = &self.head;
-        // `new` would compute a digest of its second argument. `plan` already has the right digest,
-        // so that argument is `()`.
+        // `ShardResult::new` only supplies the remaining fields. The digest that it computes is
+        // overridden by `head.plan`, so give it nothing to digest.
+        let nothing_to_digest = "";
         let part = ShardResult {
             words: head.words.clone(),
             plan: head.plan.clone(),
@@ -126,7 +132,12 @@ impl SoakPart {
             seconds: results.time.as_secs_f64(),
             missed: results.missed.clone(),
             progress: json!(SoakProgress { runs, seconds_left }),
-            ..ShardResult::new(head.of.clone(), (), Some(head.shard), results)
+            ..ShardResult::new(
+                head.of.clone(),
+                nothing_to_digest,
+                Some(head.shard),
+                results,
+            )
         };
         part.save(&self.folder)
     }
@@ -144,10 +155,10 @@ fn shared_words(typed: impl Iterator<Item = String>) -> Vec<String> {
             // The words after `--` are not flags of `soak`, so keep them all.
             words.push(word);
             words.extend(typed.by_ref());
-        } else if OWN_FLAGS.contains(&&*word) {
+        } else if UNSHARED_FLAGS.contains(&&*word) {
             // Skip the flag's value too.
             typed.next();
-        } else if !OWN_FLAGS.contains(&flag) && !word.starts_with("-o") {
+        } else if !UNSHARED_FLAGS.contains(&flag) && !word.starts_with("-o") {
             words.push(word);
         }
     }

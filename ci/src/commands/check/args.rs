@@ -1,12 +1,14 @@
-//! The flags of `check`, and how they resolve into a `CheckRequest`, which lists the stages to run.
-//! The usual stages are some simulations, the written searches, the generated searches, and more
-//! simulations. With `--for`, the check *goes on* with further simulations and searches until that
-//! time is up.
+//! The flags of `tribunal check`, and how they resolve into a `CheckRequest`, which lists the
+//! stages to run. The stages are made of three kinds of work:
 //!
-//! A *written* search is one that the system predefines (a `Profile`). *Generated* searches widen
-//! their bounds automatically. They begin at the system's *bases*, the smallest searches in which
-//! it does its work. A *seed* stands for one random simulation of a larger cluster. `--shorten`
-//! limits the time for making its counterexample shorter.
+//! - Random simulations of larger clusters. The code calls each a *seed*.
+//! - The searches that the system *predefines*. Each is a `Profile`, and `Stage::Written` runs
+//!   them.
+//! - *Generated* searches, to which the check itself gives ever wider bounds.
+//!
+//! An *unrestricted* check has all three: a few seeds, the predefined searches, the generated ones,
+//! and more seeds. With `--for`, it then goes on until that time is up. A flag that names bounds, a
+//! profile, a prefix or a property restricts the check, usually to predefined searches only.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -34,8 +36,8 @@ use super::searches::checkpoint_path;
 /// The number of seeds that a check simulates at its end, unless the user asks for another number.
 const LAST_SEEDS: u64 = 10_000;
 
-/// The number of final seeds for a system that declares its own bases for generated searches. Those
-/// searches find more in the same time.
+/// The number of final seeds for a system that declares its own *bases*: the small searches from
+/// which the generated ones grow. Its generated searches find more than seeds do in the same time.
 const LAST_SEEDS_WITH_BASES: u64 = 2_500;
 
 /// A check begins with a fifth as many seeds as it ends with, which take two seconds at most.
@@ -149,15 +151,14 @@ impl CheckArgs {
         let command = self.command();
         let model = &command.model;
         let options = self.options(model.options(system)?);
-        let is_whole = model.is_unrestricted();
-        self.validate(is_whole)?;
+        let is_unrestricted = model.is_unrestricted();
+        self.validate(is_unrestricted)?;
 
-        // Only written searches can be saved or spilled. They are also what `--shard` divides, and
-        // each shard needs at least one.
-        let only_widens =
-            // In this case, generated searches replace all the written ones.
+        // A system need not have predefined searches of its own, and generated ones then do all the
+        // work. But only predefined searches can be saved to files, or divided among shards.
+        let is_all_generated =
             model.needs_no_profiles(system) && !self.uses_files() && self.shard.is_none();
-        let mut profiles = match only_widens {
+        let mut profiles = match is_all_generated {
             true => Vec::new(),
             false => model.profiles(system, options.bounds)?,
         };
@@ -173,11 +174,13 @@ impl CheckArgs {
             profiles = self.shard_of(profiles, &command, (number, count))?;
         }
 
-        let has_all_searches = shard.is_none() && self.bounds.base != BoundSet::Narrow;
+        // `--bounds narrow` asks for a quicker check, with fewer searches.
+        let is_narrow = self.bounds.base == BoundSet::Narrow;
+        let has_all_searches = shard.is_none() && !is_narrow;
         Ok(CheckRequest {
-            stages: self.stages(system, is_whole, only_widens),
+            stages: self.stages(system, is_unrestricted, is_all_generated),
             checkpoints: self.checkpoint_folder(&profiles)?.map(Path::to_owned),
-            is_default: is_whole && has_all_searches && self.bug.is_none(),
+            is_default: is_unrestricted && has_all_searches && self.bug.is_none(),
             shorten: self.shorten,
             html: self.html.clone(),
             command,
@@ -187,12 +190,19 @@ impl CheckArgs {
         })
     }
 
-    /// Lists the stages of the check in order. `is_whole` is true if no flag restricts the check;
-    /// seeds cannot obey such a flag. `only_widens` is true if there are no written searches.
-    fn stages(&self, system: &dyn System, is_whole: bool, only_widens: bool) -> Vec<Stage> {
-        let has_seeds = is_whole && system.simulates();
-        // The ingredients are what searches are generated from. A model without a cluster has none.
-        let widens = (is_whole || only_widens) && system.ingredients().is_some();
+    /// Lists the stages of the check in order. `is_all_generated` is true if the check has no
+    /// predefined searches.
+    fn stages(
+        &self,
+        system: &dyn System,
+        is_unrestricted: bool,
+        is_all_generated: bool,
+    ) -> Vec<Stage> {
+        // Simulations cannot obey the flags that restrict a check.
+        let has_seeds = is_unrestricted && system.simulates();
+        // Only a system that is modelled as a cluster of nodes has the ingredients to generate
+        // from.
+        let has_generated = (is_unrestricted || is_all_generated) && system.ingredients().is_some();
         let usual_seeds = match has_bases(system) {
             true => LAST_SEEDS_WITH_BASES,
             false => LAST_SEEDS,
@@ -203,25 +213,25 @@ impl CheckArgs {
         if has_seeds && !self.has_known_bug(system) {
             stages.push(Stage::FirstSeeds(count / FIRST_SEEDS_DIVISOR));
         }
-        if !only_widens {
+        if !is_all_generated {
             let has_checkpoints = self.checkpoint.is_some() || self.resume.is_some();
             // A search that grows far beyond its usual size may be abandoned, unless the user asked
             // to save or resume it.
-            let may_give_up = is_whole && !has_checkpoints;
+            let may_give_up = is_unrestricted && !has_checkpoints;
             stages.push(Stage::Written { may_give_up });
         }
-        if widens {
+        if has_generated {
             stages.push(Stage::Generated);
         }
         if has_seeds {
             stages.push(Stage::LastSeeds(count));
         }
-        // Written searches check their goals themselves. Without them, a last stage does so. The
+        // Predefined searches check their goals themselves. Without them, a last stage does so. The
         // user's own bounds may put a goal out of reach, so all goals are required (*due*) only
         // without such flags.
-        if only_widens {
+        if is_all_generated {
             stages.push(Stage::Goals {
-                are_all_due: is_whole,
+                are_all_due: is_unrestricted,
             });
         }
 
@@ -229,7 +239,7 @@ impl CheckArgs {
             if has_seeds && count > 0 {
                 stages.push(Stage::MoreSeeds { until });
             }
-            if widens {
+            if has_generated {
                 stages.push(Stage::MoreSearches { until });
             }
         }
@@ -332,30 +342,32 @@ impl CheckArgs {
         }
         create_folder(&self.out)?;
         // Divide the searches by the times that ship with the program, which are the same on every
-        // host. `false` leaves out the times in the user's cache.
-        let shipped = EtaCache::read(false);
-        let known = |profile: &Profile| {
+        // host.
+        let with_users_cache = false;
+        let shipped = EtaCache::read(with_users_cache);
+        let time_and_name = |profile: &Profile| {
             let seconds = shipped.shipped_seconds(&command.line(profile.name));
             (seconds, profile.name.to_owned())
         };
-        Ok(select_shard(all, known, shard))
+        Ok(select_shard(all, time_and_name, shard))
     }
 
     /// Refuses flags that contradict each other, and places that cannot be written.
-    fn validate(&self, is_whole: bool) -> anyhow::Result<()> {
+    fn validate(&self, is_unrestricted: bool) -> anyhow::Result<()> {
         path_page::check_target(self.html.as_deref())?;
         self.spill.as_deref().map(create_folder).transpose()?;
         // The first search would report this too, but only after the first seeds have run.
         if self.uses_files() && self.engine() != Engine::Compact {
             return Err(check_error(CheckError::NeedsCompact));
         }
-        if self.goes_on.is_some() && !is_whole {
+        if self.goes_on.is_some() && !is_unrestricted {
             refuse!(
                 "--for goes on after the usual searches, with bounds of its own; leave out yours"
             );
         }
-        // The usual number of seeds is accepted, and has no effect.
-        if self.seeds.is_some_and(|count| count != LAST_SEEDS) && !is_whole {
+        // The changelog tells users to pass `--seed-count 10000` for the former default. So accept
+        // that one number, although it has no effect here.
+        if self.seeds.is_some_and(|count| count != LAST_SEEDS) && !is_unrestricted {
             refuse!(
                 "a check within your own bounds has no simulations; leave out --seed-count, or the bounds"
             );

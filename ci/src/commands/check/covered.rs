@@ -1,8 +1,19 @@
 //! The rows of a `check` report that say what the verdict covers, and what it leaves out.
 //!
-//! A *written* search, or *profile*, is one that the system predefines. The check *generates*
-//! further searches with ever wider bounds. A search is *whole* if it visited all its states, and
-//! *scripted* if it began after a prefix.
+//! A check has the searches that the system *predefines* (its `profiles`), and *generates* further
+//! ones with ever wider bounds. A search is *complete* if it visited all its states.
+//!
+//! | heading | says |
+//! |---|---|
+//! | `generated` | how many generated searches were complete |
+//! | `frontier` | the widest complete searches: `3 nodes: every state with 1 write and 2 crashes` |
+//! | `pairs` | which events and settings never occurred together |
+//! | `prefixes` | how many searches began after a prefix |
+//! | `widest` | the bounds of the largest predefined search |
+//! | `bounds` | the bounds that kept a search from further states |
+//! | `reductions` | the techniques, such as symmetry, by which the searches skipped equivalent states |
+//! | `not checked` | the parts of the protocol that its model leaves out |
+//! | `skipped` | the properties that were not checked in every state or simulation |
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -23,9 +34,9 @@ use crate::commands::simulate::show::judged_line;
 const PAIRS_SHOWN_MAX: usize = 8;
 
 /// The cases that no search of a cluster checks; `docs/reference/model-checking.md` says why.
-/// Properties read a node's state through `shown`, which hides a node whose outputs still wait for
-/// its disk.
-const ALWAYS_EXEMPT: &str = "a node that waits for its disk, in properties that read `shown`; livelocks, which only simulations find";
+/// `shown` is the function through which properties read a node's state. It hides a node whose
+/// outputs still wait for its disk.
+const ALWAYS_SKIPPED: &str = "a node that waits for its disk, in properties that read `shown`; livelocks, which only simulations find";
 
 /// A heading and its text.
 pub type Row = (&'static str, String);
@@ -44,8 +55,7 @@ pub struct Exemption {
 /// Returns the rows on coverage, in the order in which they are printed.
 pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
     let report = &results.report;
-    // If all searches are generated, the main rows already count them, and there are no further
-    // ones.
+    // If all searches are generated, the report has already counted them above these rows.
     let generated = results.further_searches().map(generated_text);
     let mut rows = Vec::from_iter(generated.map(|text| ("generated", text)));
     // A violation makes the remaining rows irrelevant.
@@ -53,6 +63,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
         return rows;
     }
 
+    // Only a check with generated searches shows its frontier.
     if let Some(frontier) = results.widened_frontier() {
         let mut limits_hit = report.limits_hit.clone();
         // Leave out the limits on events that this system never has.
@@ -61,6 +72,7 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
             "frontier",
             frontier.lines(&limits_hit, detail),
         ));
+        // The frontier says the most. With it, the other details are left to `--verbose`.
         if detail == Detail::Summary {
             rows.extend(
                 results
@@ -79,27 +91,32 @@ pub fn rows(results: &CheckResults<'_>, detail: Detail) -> Vec<Row> {
             .map(|run| ("pairs", pairs_text(&run.pairs, detail))),
     );
     if report.profiles.len() > 1 {
-        rows.push(("prefixes", scripted_text(results)));
+        rows.push(("prefixes", prefixes_text(results)));
         rows.extend(widest_text(results).map(|text| ("widest", text)));
     }
     rows.extend(bounds_reached(results).map(|names| ("bounds", format!("reached: {names}"))));
 
     let omissions = &results.omissions;
-    let mut exempt = [exempt_texts(results), exempt_seeds(results, detail)].concat();
-    // Only the models of clusters have reductions.
-    if !omissions.reductions.is_empty() {
+    let mut skipped = [
+        skipped_in_searches(results),
+        skipped_in_simulations(results, detail),
+    ]
+    .concat();
+    // Some models are not clusters of nodes. These have no reductions, and no nodes to skip.
+    let is_cluster = !omissions.reductions.is_empty();
+    if is_cluster {
         // Reductions lose no behaviour, so the summary omits them.
         if detail == Detail::Full {
             rows.push(("reductions", joined(omissions.reductions.iter(), ", ")));
         }
-        exempt.push(ALWAYS_EXEMPT.to_owned());
+        skipped.push(ALWAYS_SKIPPED.to_owned());
     }
     rows.extend(
         omissions
             .unsearched
             .map(|parts| ("not checked", parts.to_owned())),
     );
-    rows.extend(under_heading("skipped", exempt));
+    rows.extend(under_heading("skipped", skipped));
     rows
 }
 
@@ -111,14 +128,18 @@ fn under_heading(heading: &'static str, texts: Vec<String>) -> impl Iterator<Ite
 
 /// Says how many generated searches were complete, and how many were too large to finish.
 pub fn generated_counts(run: &GeneratedRun) -> String {
-    let mut text = format!("{} complete", with_commas(run.whole));
-    if run.atomic > 0 {
-        text += &format!(" ({} with instant disk writes)", with_commas(run.atomic));
+    let (complete, with_instant_writes) = (run.whole, run.atomic);
+    let mut text = format!("{} complete", with_commas(complete));
+    if with_instant_writes > 0 {
+        text += &format!(
+            " ({} with instant disk writes)",
+            with_commas(with_instant_writes)
+        );
     }
-    if run.searches > run.whole {
+    if run.searches > complete {
         text += &format!(
             ", {} too large to finish",
-            with_commas(run.searches - run.whole)
+            with_commas(run.searches - complete)
         );
     }
     text
@@ -165,19 +186,19 @@ fn pairs_text(pairs: &PairCoverage, detail: Detail) -> String {
 }
 
 /// Says how many searches began after a prefix.
-fn scripted_text(results: &CheckResults<'_>) -> String {
+fn prefixes_text(results: &CheckResults<'_>) -> String {
     let searches = results.report.profiles.iter();
-    let written = searches.filter(|search| search.from.is_some()).count();
+    let predefined = searches.filter(|search| search.from.is_some()).count();
     match &results.generated {
         Some(run) => format!(
-            "{written} predefined and {} generated searches began after a prefix",
+            "{predefined} predefined and {} generated searches began after a prefix",
             with_commas(run.scripted)
         ),
-        None => format!("{written} of the searches began after a prefix"),
+        None => format!("{predefined} of the searches began after a prefix"),
     }
 }
 
-/// Describes the written search with the most states.
+/// Describes the predefined search with the most states.
 fn widest_text(results: &CheckResults<'_>) -> Option<String> {
     let report = &results.report;
     let widest = report
@@ -201,6 +222,11 @@ pub fn state_count(results: &CheckResults<'_>) -> u64 {
 }
 
 /// Returns the properties that hold, but were not checked in every state.
+///
+/// Besides goals, there are two kinds of property, and both have the kind `Always`. An invariant is
+/// evaluated in every state, but may declare that it leaves out some cases. A *recovery property*
+/// says that some path without faults leads to progress. That is costly, so it may be checked in
+/// only some states, and only it has a `count` of those.
 pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     let states = state_count(results);
     let properties = results.report.properties.iter();
@@ -210,12 +236,11 @@ pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
     let mut exemptions = Vec::new();
     for property in holding {
         let reason = results.system.exemption(property.name);
-        // `count` is the number of states in which the property was checked. An invariant has no
-        // count, because it is evaluated in every state. It may still exempt some cases.
-        if property
-            .count
-            .map_or(reason.is_some(), |judged| judged < states)
-        {
+        let is_partly_checked = match property.count {
+            Some(checked_states) => checked_states < states,
+            None => reason.is_some(),
+        };
+        if is_partly_checked {
             exemptions.push(Exemption {
                 property: property.name,
                 judged: property.count.unwrap_or(states),
@@ -228,7 +253,7 @@ pub fn exemptions(results: &CheckResults<'_>) -> Vec<Exemption> {
 }
 
 /// Returns one line for each way in which the searches skipped properties.
-fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
+fn skipped_in_searches(results: &CheckResults<'_>) -> Vec<String> {
     let mut texts = Vec::new();
     let quoted = |names: &[&str]| joined(names.iter().map(|name| format!("`{name}`")), ", ");
     if !results.without_liveness.is_empty() {
@@ -273,7 +298,8 @@ fn exempt_texts(results: &CheckResults<'_>) -> Vec<String> {
 }
 
 /// Returns the lines on progress properties that some simulations did not check.
-fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
+fn skipped_in_simulations(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
+    // For each property, `judged` of all `seeds` (simulations) have checked it.
     let mut counts = results.seeds.judged();
     if detail == Detail::Full {
         return counts.iter().map(judged_line).collect();
@@ -296,7 +322,8 @@ fn exempt_seeds(results: &CheckResults<'_>, detail: Detail) -> Vec<String> {
     texts
 }
 
-/// Shows, for each undecided recovery property, a state from which not all paths could be tried.
+/// Shows, for each recovery property that stayed undecided, a state from which no path to progress
+/// was found, but not all paths could be tried.
 pub fn undecided_text(report: &Report) -> String {
     let mut text = String::new();
     for property in &report.properties {

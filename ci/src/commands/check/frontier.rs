@@ -1,5 +1,17 @@
 //! The frontier of a check: the widest searches that it has completed, and their description in the
 //! report.
+//!
+//! A check runs hundreds of searches. The frontier keeps only those that no other contains, and the
+//! report names a few of these for each kind of cluster:
+//!
+//! ```text
+//! 3 nodes: every state with 1 write and 1 crash
+//! 3 nodes, instant disk writes: every state with 2 writes and 2 timeouts, or 1 write and 2 crashes
+//! no complete search had 3 writes or 3 crashes
+//! ```
+//!
+//! An *event* is anything that the bounds count, such as a write, a timeout or a crash. Each kind
+//! of event is a `Limit`.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,7 +23,9 @@ use tribunal_terminal::output::{Detail, joined, object};
 
 use super::show::limit_nouns;
 
-/// The events of a search, in the order in which a sentence names them.
+/// All kinds of event, in the order in which a sentence names them. `limit_nouns` has their words:
+/// `Breaks` are broken sessions, `Halts` nodes that stop for good, `Damages` damaged disks,
+/// `Changes` membership changes, and `Transfers` leadership transfers.
 const EVENTS: [Limit; 14] = [
     Limit::Operations,
     Limit::Reads,
@@ -46,12 +60,15 @@ const NAMED_IN_SUMMARY: usize = 2;
 /// The number of searches that one sentence names with `--verbose`: about a screen.
 const NAMED_IN_FULL: usize = 12;
 
-/// A search that has visited all its states. In a frontier, its bounds are lowered to the events
-/// that happened together on one of its paths.
+/// A search that has visited all its states.
+///
+/// Bounds may allow more than can happen: two writes, say, but no leader to take them. The report
+/// must not claim these writes. So the caller of `Frontier::add` passes as `bounds` only the events
+/// that really happened together on one path of the search.
 #[derive(Clone, Copy, Debug)]
 pub struct CompleteSearch {
     pub bounds: Bounds,
-    /// `Atomic` if disk writes (*persists*) are instant, and `Staged` if they take a separate step,
+    /// `Atomic` if disk writes are instant, and `Staged` if they take a separate step,
     /// so that a crash can come first.
     pub host: Granularity,
     /// The prefix, if the search has one.
@@ -121,22 +138,25 @@ impl Frontier {
         Some(self.events_text(usual.first()?))
     }
 
-    /// Returns one sentence for each kind of search. `limits_hit` are the limits that further
-    /// events would exceed.
+    /// Returns one sentence for each kind of search: first the usual cluster with staged disk
+    /// writes, with instant ones, and with few messages in flight, and then each other size of
+    /// cluster. A last sentence says what no search had.
+    ///
+    /// `limits_hit` are the kinds of event whose bound kept some search from going further.
     pub fn lines(&self, limits_hit: &[Limit], detail: Detail) -> Vec<String> {
         let count = match detail {
             Detail::Summary => NAMED_IN_SUMMARY,
             Detail::Full => NAMED_IN_FULL,
         };
-        let of_usual = |host: Granularity| {
-            let is_meant = |it: &CompleteSearch| it.host == host && !it.has_few_messages();
+        let of_usual = |disk_writes: Granularity| {
+            let is_meant = |it: &CompleteSearch| it.host == disk_writes && !it.has_few_messages();
             self.choose(count, |it| self.is_usual(it) && is_meant(it))
         };
-        let narrow = self.choose(count, |it| self.is_usual(it) && it.has_few_messages());
+        let with_few_messages = self.choose(count, |it| self.is_usual(it) && it.has_few_messages());
         let mut groups = vec![
             of_usual(Granularity::Staged),
             of_usual(Granularity::Atomic),
-            narrow,
+            with_few_messages,
         ];
 
         let sizes = BTreeSet::from_iter(self.searches.iter().map(|it| it.bounds.nodes));
@@ -176,9 +196,14 @@ impl Frontier {
         chosen
     }
 
-    /// Ranks a search by how much it tells a reader, given those already `chosen`. Writes rank
-    /// first: nothing that clients see is checked without a write, and a second write can conflict
-    /// with the first.
+    /// Ranks a search by how much it tells the user, given those already `chosen`. In order of
+    /// importance, a search is better if it:
+    ///
+    /// 1. has a write, because nothing that clients see is checked without one;
+    /// 2. has fewer changed settings, and so is closer to the usual system;
+    /// 3. has two writes, which can conflict, if it is the first to be chosen;
+    /// 4. has more events that the chosen searches lack;
+    /// 5. has more states.
     fn rank(&self, search: &CompleteSearch, chosen: &[CompleteSearch]) -> impl Ord + use<> {
         let writes = search.bounds.get(Limit::Operations);
         let settings = search.chosen_settings(self.settings).count();
@@ -246,7 +271,8 @@ impl Frontier {
         listed(texts.collect(), "and").unwrap_or("no timeout or fault".to_owned())
     }
 
-    /// Names the lowest count of each event that no complete search without a prefix had.
+    /// Names the lowest count of each event that no complete search without a prefix had. An event
+    /// is left out unless it is in `limits_hit`, because a higher bound would then add nothing.
     fn beyond_text(&self, limits_hit: &[Limit]) -> Option<String> {
         let from_start = || self.searches.iter().filter(|it| it.from.is_none());
         let first_missing = |limit: Limit| {
@@ -259,9 +285,12 @@ impl Frontier {
             "or",
         )?;
 
-        // True if some complete search began after a prefix.
-        let has_scripts = from_start().count() < self.searches.len();
-        let which = if has_scripts { " without a prefix" } else { "" };
+        let has_search_with_prefix = from_start().count() < self.searches.len();
+        let which = if has_search_with_prefix {
+            " without a prefix"
+        } else {
+            ""
+        };
         Some(format!("no complete search{which} had {missing}"))
     }
 
@@ -300,8 +329,8 @@ impl CompleteSearch {
         })
     }
 
-    /// Returns whether this search has every behaviour of `other`. Staged persists include the
-    /// behaviours of atomic ones.
+    /// Returns whether this search has every behaviour of `other`. Staged disk writes include the
+    /// behaviours of instant ones.
     fn contains(&self, other: &CompleteSearch, settings: &[Setting]) -> bool {
         let (own, theirs) = (self.bounds, other.bounds);
         let has_events = EVENTS.iter().all(|it| own.get(*it) >= theirs.get(*it));
@@ -311,11 +340,11 @@ impl CompleteSearch {
             (_, 0) => false,
             (own, theirs) => own >= theirs,
         };
-        let has_persists = self.host == Granularity::Staged || other.host == Granularity::Atomic;
+        let has_disk_writes = self.host == Granularity::Staged || other.host == Granularity::Atomic;
 
         has_events
             && has_room
-            && has_persists
+            && has_disk_writes
             && (own.nodes, self.from) == (theirs.nodes, other.from)
             && self
                 .chosen_settings(settings)
@@ -359,7 +388,7 @@ mod tests {
 
     #[test]
     fn the_words_name_the_widest_searches_and_claim_no_more() {
-        let narrow = atomic(3, 2, 0, 700);
+        let with_few_messages = atomic(3, 2, 0, 700);
         let searches = [
             atomic(1, 1, 0, 10),
             atomic(2, 2, 0, 900),
@@ -370,8 +399,8 @@ mod tests {
                 ..atomic(1, 0, 1, 600)
             },
             CompleteSearch {
-                bounds: narrow.bounds.with(Limit::InFlight, 2),
-                ..narrow
+                bounds: with_few_messages.bounds.with(Limit::InFlight, 2),
+                ..with_few_messages
             },
         ];
         let mut frontier = Frontier::new(&[], 3);

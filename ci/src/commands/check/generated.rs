@@ -1,11 +1,19 @@
-//! Runs the generated searches of a check: a [`Generator`] proposes batches of searches until its
-//! budget of states is spent, and each search runs on one core. An unreached goal is no violation
-//! here.
+//! Runs the generated searches of `tribunal check`. They come after the searches that the system
+//! *predefines* (its `profiles`), or replace these if it has none.
 //!
-//! The generator works from the system's *ingredients*: its smallest useful searches, and the
-//! *features* (events and settings) to add to them. A *recovery property* says that from every
-//! state, some path without faults leads to progress. A *shard* is one of several hosts' parts of a
-//! check.
+//! Nobody knows which bounds an unknown bug needs. So a [`Generator`] begins with tiny searches,
+//! and widens each *complete* one, which visited all its states, by one *feature*: a write, a
+//! timeout, a fault or a setting. This module repeats three steps:
+//!
+//! 1. Ask the generator for a batch of searches.
+//! 2. Run them in parallel, each on one core (`Batch`).
+//! 3. Add each outcome to the results, and tell the generator (`record_search`).
+//!
+//! That ends at a violation, at a limit such as Ctrl-C, or when a budget of states is spent. With
+//! `--for`, it then goes on until that time is up.
+//!
+//! A search that grows too large is simply dropped. A goal that one search misses is no violation
+//! either, since a wider search may reach it. A later stage of the check requires the goals.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -36,8 +44,9 @@ use super::searches::{has_violation, search_once};
 use super::stages::CheckPlan;
 use super::{check_error, time_and_left};
 
-/// The maximum number of searches that may leave a recovery property undecided. Each takes seconds
-/// and the verdict is already unknown, but a later search may refute the property.
+/// The maximum number of searches that may leave a *recovery property* undecided. Such a property
+/// says that from every state, some path without faults leads to progress. The verdict is unknown
+/// after the first such search, and each takes seconds. But a later one may refute the property.
 const UNDECIDED_MAX: usize = 4;
 
 /// The totals of the generated searches, for the report.
@@ -79,9 +88,12 @@ type SearchResult = Result<SearchOutcome, CheckError>;
 pub struct Generation<'a> {
     plan: CheckPlan<'a>,
     generator: Generator,
-    run: GeneratedRun,
+    totals: GeneratedRun,
+    /// True if the bounds of some search allowed a client to write.
     has_tried_write: bool,
+    /// True if such a search was complete.
     has_complete_write: bool,
+    /// The number of searches that left a recovery property undecided.
     undecided: usize,
     /// True if a time limit, and not a budget of states, ends the searches.
     ends_in_time: bool,
@@ -95,28 +107,34 @@ pub struct Generation<'a> {
 }
 
 impl<'a> Generation<'a> {
-    /// Prepares the generated searches. `written` is the report of the system's predefined
-    /// searches.
-    pub fn new(plan: CheckPlan<'a>, written: &Report) -> anyhow::Result<Self> {
+    /// Prepares the generated searches. `predefined` is the report of the predefined searches.
+    pub fn new(plan: CheckPlan<'a>, predefined: &Report) -> anyhow::Result<Self> {
+        // The system's smallest useful searches, and the features to add to them.
         let mut ingredients = plan
             .system
             .ingredients()
             .expect("only a cluster has this stage");
         let model = &plan.request.command.model;
-        // The ingredients are declared if the system names its own smallest searches. Otherwise
-        // those are derived from its default bounds.
-        let (bounds, is_declared) = (&model.bounds, ingredients.is_declared());
+        // The ingredients are declared if the system names its own smallest searches (*bases*).
+        // Otherwise those are derived from its default bounds.
+        let (bounds, has_own_bases) = (&model.bounds, ingredients.is_declared());
         if bounds.are_given() {
-            // If the flags apply to the default bounds, they apply to any bounds.
+            // Keep all searches within the user's bounds. Flags that this system refuses fail on
+            // any bounds, so report that error here, once. The closure below can then ignore it.
             bounds.apply_to(plan.request.options.bounds, plan.system)?;
             ingredients.fix_bounds(|own| bounds.apply_to(own, plan.system).unwrap_or(own));
         }
 
-        // Prefer the numbers of states that ship with the program, because a shard has run only
-        // some of the written searches. `false` leaves out the user's cache.
-        let shipped = EtaCache::read(false);
+        // The generator widens the predefined searches too, and subtracts their states from its
+        // budget. So it needs their sizes. Prefer the sizes that ship with the program, because
+        // with `--shard` this host has run only some of these searches.
+        let with_users_cache = false;
+        let shipped = EtaCache::read(with_users_cache);
         let states_of = |name: &str| {
-            let own = written.profiles.iter().find(|search| search.name == name);
+            let own = predefined
+                .profiles
+                .iter()
+                .find(|search| search.name == name);
             let usual = shipped.shipped_states(plan.system.name(), name);
             usual.or(own.map(|search| search.states_unique))
         };
@@ -125,18 +143,18 @@ impl<'a> Generation<'a> {
         if model.host == Granularity::Atomic {
             generator.make_all_atomic();
         }
-        if bounds.base == BoundSet::Narrow && !is_declared {
+        if bounds.base == BoundSet::Narrow && !has_own_bases {
             generator.set_budget(generator.budget() / NARROW_DIVISOR);
         }
         if let Some(shard) = &plan.request.shard {
-            let has_run = |name: &str| written.profiles.iter().any(|search| search.name == name);
+            let has_run = |name: &str| predefined.profiles.iter().any(|search| search.name == name);
             generator.keep_share((shard.number, shard.count), has_run);
         }
 
         Ok(Generation {
             plan,
             generator,
-            run: GeneratedRun::default(),
+            totals: GeneratedRun::default(),
             has_tried_write: false,
             has_complete_write: false,
             undecided: 0,
@@ -176,7 +194,11 @@ impl<'a> Generation<'a> {
         (is_late && is_usual).then(|| advice.to_owned())
     }
 
-    /// Records a gap, or fails, unless some complete search was wide enough to find a bug.
+    /// Keeps a check from being valid if its searches were too small to find any bug.
+    ///
+    /// That is so if no search with a client's write was complete, or if nothing but faults
+    /// happened. This function records either in `results.gaps`, which makes the verdict unknown.
+    /// It fails instead if there is an error that explains it.
     fn require_meaningful_search(&mut self, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
         let lacks_write =
             results.is_all_generated && self.has_tried_write && !self.has_complete_write;
@@ -188,12 +210,12 @@ impl<'a> Generation<'a> {
             }
             None => {}
         }
-        // If there are written searches, the verdict rests on them.
+        // If there are predefined searches, the verdict rests on them.
         if !results.is_all_generated {
             return Ok(());
         }
 
-        if let Some(error) = self.refusal.take().filter(|_| self.run.searches == 0) {
+        if let Some(error) = self.refusal.take().filter(|_| self.totals.searches == 0) {
             return Err(check_error(error));
         }
         let is_work = |(kind, count): &(ActionKind, u64)| *count > 0 && WORK.contains(kind);
@@ -227,8 +249,8 @@ impl<'a> Generation<'a> {
         Ok(())
     }
 
-    /// Runs batch after batch. Returns the limit, of the user or of the host, that stopped them, if
-    /// any.
+    /// Runs batch after batch. If Ctrl-C, the time limit or a lack of memory stops them, returns
+    /// that reason. `time` is the limit on the whole check.
     fn run_batches(
         &mut self,
         time: Option<Duration>,
@@ -239,6 +261,7 @@ impl<'a> Generation<'a> {
         let began = Instant::now();
 
         let mut limit = None;
+        // A violation clears `goes_on`.
         while limit.is_none() && results.goes_on && self.undecided < UNDECIDED_MAX {
             let spent = self.generator.spent();
             let searches = self.generator.next_batch();
@@ -248,7 +271,7 @@ impl<'a> Generation<'a> {
 
             let batch = Batch {
                 plan: self.plan,
-                so_far: &self.run,
+                so_far: &self.totals,
                 headline: results.frontier.headline(),
                 end: self.expected_end(began, spent, time),
                 searches: &searches,
@@ -258,20 +281,20 @@ impl<'a> Generation<'a> {
                 needed: AtomicUsize::new(searches.len()),
             };
             for (search, result) in searches.iter().zip(batch.run()) {
-                limit = limit.or(self.take(search, result, results)?);
+                limit = limit.or(self.record_search(search, result, results)?);
             }
             limit = limit.or_else(|| reached_limit(self.plan, time, &interrupt));
         }
 
         line.into_inner().expect("no thread has panicked").finish();
-        self.run.seconds += began.elapsed().as_secs_f64();
-        self.run.pairs = self.generator.coverage();
-        if self.run.searches > 0 {
-            results.generated = Some(self.run.clone());
+        self.totals.seconds += began.elapsed().as_secs_f64();
+        self.totals.pairs = self.generator.coverage();
+        if self.totals.searches > 0 {
+            results.generated = Some(self.totals.clone());
         }
         if results.is_all_generated {
             // The searches ran in parallel, so use the elapsed time and not the sum of theirs.
-            results.report.time = Duration::from_secs_f64(self.run.seconds);
+            results.report.time = Duration::from_secs_f64(self.totals.seconds);
             if let Some(largest) = results.frontier.largest() {
                 results.report.bounds = largest.bounds.named(results.report.settings);
             }
@@ -289,41 +312,28 @@ impl<'a> Generation<'a> {
         began.checked_add(Duration::try_from_secs_f64(seconds).ok()?)
     }
 
-    /// Adds a search to the results. Returns the limit that cut it short, unless that was the
-    /// search's own limit on its size.
-    fn take(
+    /// Adds a search to the results. If Ctrl-C, the time limit or a lack of memory cut it short,
+    /// returns that reason. A search that was only too large stops no other.
+    fn record_search(
         &mut self,
         search: &GeneratedSearch,
         result: SearchResult,
         results: &mut CheckResults<'_>,
     ) -> anyhow::Result<Option<String>> {
-        use CheckError::{Bounds, Endless, PrefixDoesNotFit, PrefixNeeds};
-
         self.generator.record(search, result.as_ref().ok());
         let has_write = search.profile.bounds.get(Limit::Operations) > 0;
         self.has_tried_write |= has_write;
         let outcome = match result {
             Ok(outcome) => outcome,
-            // A trial allows any number of some event. If it fails, a search with a finite bound
-            // follows.
-            Err(Bounds(_) | Endless { .. }) if search.is_trial() => return Ok(None),
-            // Some features exclude each other. The report lists pairs that never meet.
-            Err(error @ (Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. })) => {
-                self.refusal.get_or_insert(error);
+            Err(error) => {
+                self.record_error(search, error)?;
                 return Ok(None);
             }
-            // An endless search counts as cut short, like any search with too many states.
-            Err(error @ Endless { .. }) => {
-                self.endless.get_or_insert(error);
-                self.run.searches += 1;
-                return Ok(None);
-            }
-            Err(error) => return Err(check_error(error)),
         };
         let report = outcome.report;
         let command = || command_of(self.plan.system, &self.plan.request.command, search);
-        self.run.searches += 1;
-        self.run.states += report.states_unique;
+        self.totals.searches += 1;
+        self.totals.states += report.states_unique;
 
         if has_violation(&report) {
             results.refute(report, command());
@@ -338,6 +348,7 @@ impl<'a> Generation<'a> {
             let undecided = &mut results.gaps.undecided;
             undecided.get_or_insert_with(|| (property.name, command()));
         }
+
         if let Some(property) = outcome.dismissed.filter(|it| self.dismissed.insert(it)) {
             results.notes.push(format!(
                 "{property} is violated after dozens of duplicates or crashes, as when a counter \
@@ -350,42 +361,69 @@ impl<'a> Generation<'a> {
             self.count_complete(&report);
             self.has_complete_write |= has_write;
             let complete = CompleteSearch::of(search.profile.bounds, &report);
-            // The last argument is true if the search checked all properties.
-            results.add_complete(
-                complete,
-                &outcome.reached,
-                search.profile.property.is_none(),
-            );
+            let checks_all_properties = search.profile.property.is_none();
+            results.add_complete(complete, &outcome.reached, checks_all_properties);
             // The omissions are what the search left out, apart from the states beyond its bounds.
             results.omissions.add(outcome.omissions);
         }
+
         let limit = match &report.verdict {
             Verdict::Unknown(why) if report.is_cut_short && !outcome.is_too_large => {
                 Some(why.clone())
             }
             _ => None,
         };
-        // Without written searches, the generated ones make up the report.
-        if results.is_all_generated {
-            let missed = report
-                .properties
-                .iter()
-                .filter(|it| it.result == PropertyResult::NotReached);
-            // This search was wide enough for these goals, so the check must reach them somewhere.
-            results.due_goals.extend(missed.map(|goal| goal.name));
-            results.report.add_search(report);
-        } else {
-            results.report.add_tested(&report);
-        }
+        add_to_report(report, results);
         Ok(limit)
     }
 
-    fn count_complete(&mut self, report: &Report) {
-        self.run.whole += 1;
-        self.run.scripted += u64::from(report.from.is_some());
-        self.run.atomic += u64::from(report.host == Granularity::Atomic);
-        self.run.whole_states += report.states_unique;
+    /// Takes the error of a search that could not begin or end. Fails unless the other searches can
+    /// go on without it.
+    fn record_error(&mut self, search: &GeneratedSearch, error: CheckError) -> anyhow::Result<()> {
+        use CheckError::{Bounds, Endless, PrefixDoesNotFit, PrefixNeeds};
+
+        match error {
+            // A trial allows any number of some event. If it fails, a search with a finite bound
+            // follows.
+            Bounds(_) | Endless { .. } if search.is_trial() => {}
+            // Some features exclude each other. The report lists pairs that never meet.
+            error @ (Bounds(_) | PrefixNeeds { .. } | PrefixDoesNotFit { .. }) => {
+                self.refusal.get_or_insert(error);
+            }
+            // An endless search counts as cut short, like any search with too many states.
+            error @ Endless { .. } => {
+                self.endless.get_or_insert(error);
+                self.totals.searches += 1;
+            }
+            error => return Err(check_error(error)),
+        }
+        Ok(())
     }
+
+    fn count_complete(&mut self, report: &Report) {
+        self.totals.whole += 1;
+        self.totals.scripted += u64::from(report.from.is_some());
+        self.totals.atomic += u64::from(report.host == Granularity::Atomic);
+        self.totals.whole_states += report.states_unique;
+    }
+}
+
+/// Merges the report of a search without a violation into that of the check.
+fn add_to_report(report: Report, results: &mut CheckResults<'_>) {
+    // The figures and goals in the report are those of the predefined searches, if there are any.
+    if !results.is_all_generated {
+        results.report.add_tested(&report);
+        return;
+    }
+
+    // This search was wide enough for the goals that it missed. So the check must reach them in
+    // some other search or simulation.
+    let missed = report
+        .properties
+        .iter()
+        .filter(|it| it.result == PropertyResult::NotReached);
+    results.due_goals.extend(missed.map(|goal| goal.name));
+    results.report.add_search(report);
 }
 
 /// Returns the reason to stop, after Ctrl-C or at the time limit. Batches need this test because
@@ -466,7 +504,7 @@ impl Batch<'_> {
     fn search(&self, index: usize) -> SearchResult {
         let (system, search) = (self.plan.system, &self.searches[index]);
         let options = CheckOptions {
-            granularity: host_of(search, self.plan.request.options.granularity),
+            granularity: disk_writes_of(search, self.plan.request.options.granularity),
             threads: 1,
             timeout: self.time_left(),
             spill: None,
@@ -479,7 +517,8 @@ impl Batch<'_> {
             search.extras.clone(),
             &mut |progress| {
                 // A violation was found, and the search for a shorter path to it may take long.
-                // Record it first, so that the watchdog can report it if it has to end the check.
+                // Record it first. If the check then overruns its limits, a watchdog thread ends it
+                // and reports these findings.
                 if progress.phase == Phase::Shortening {
                     let repeat = command_of(system, &self.plan.request.command, search);
                     self.plan.findings.keep_violation(None, repeat);
@@ -506,7 +545,8 @@ impl Batch<'_> {
     }
 }
 
-fn host_of(search: &GeneratedSearch, chosen: Granularity) -> Granularity {
+/// Returns whether the disk writes of a search are instant (`Atomic`), or as `--host` has `chosen`.
+fn disk_writes_of(search: &GeneratedSearch, chosen: Granularity) -> Granularity {
     if search.is_atomic {
         return Granularity::Atomic;
     }
@@ -520,7 +560,7 @@ fn command_of(system: &dyn System, check: &CheckCommand, search: &GeneratedSearc
         bounds: BoundArgs::of(system, &search.profile.bounds),
         from: search.profile.from.map(str::to_owned),
         property: check.model.property.clone().or(own_property),
-        host: host_of(search, check.model.host),
+        host: disk_writes_of(search, check.model.host),
         ..check.model.clone()
     };
     let command = CheckCommand {

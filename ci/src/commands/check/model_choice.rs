@@ -1,8 +1,16 @@
 //! The model that `check` or `explore` works on: a system, its seeded bug, its bounds and its
 //! prefix. *Model* has stateright's sense here: the states and steps of a cluster.
 //!
-//! A *profile* is a search that the system predefines. A check can also *widen*: it generates
-//! searches with ever larger bounds, from the system's *ingredients*.
+//! The choice also decides which searches a check has. A *profile* is a search that the system
+//! predefines. An unrestricted check also *generates* searches, with ever wider bounds.
+//!
+//! | flags | profiles |
+//! |---|---|
+//! | none | all of the system's |
+//! | `--profile NAME` | only that one |
+//! | `--prefix`, or bounds such as `--crashes 2` | usually a single unnamed one, with these bounds |
+//! | `--bounds narrow`, for a quicker check | all except `WHOLE`, which has the default bounds |
+//! | `--bounds wide` | all, and one with wider bounds |
 
 use tribunal_catalog::lookup::{self, NameKind};
 use tribunal_machine::bugs::SEEDS;
@@ -25,6 +33,7 @@ pub struct ModelChoice {
     pub host: Granularity,
     pub bounds: BoundArgs,
     pub profile: Option<String>,
+    /// The name of the prefix.
     pub from: Option<String>,
     pub property: Option<String>,
 }
@@ -54,15 +63,18 @@ impl ModelChoice {
     pub fn options(&self, system: &dyn System) -> anyhow::Result<CheckOptions> {
         if let Some(bug) = &self.bug {
             let bug = lookup::bug(system.name(), system.bugs(), bug)?;
-            // `bug.hosts` lists what can find the bug, and `SEEDS` means only simulations. An
-            // unrestricted check runs those too, so such a bug needs no warning.
-            if bug.hosts != SEEDS || !self.is_unrestricted() {
+            // Warn if this check is not known to find the bug, because a valid verdict would
+            // mislead. `bug.hosts` lists the ways to find it: `run`, `simulate`, and values of
+            // `--host`.
+            let needs_simulations = bug.hosts == SEEDS;
+            let is_found_by_simulations_here = needs_simulations && self.is_unrestricted();
+            if !is_found_by_simulations_here {
                 lookup::warn_if_hidden(bug, self.host.name());
             }
         }
         // The prefix `START` means no prefix at all.
-        let named = self.from.as_deref().filter(|from| *from != START);
-        if let Some(prefix) = named {
+        let named_prefix = self.from.as_deref().filter(|from| *from != START);
+        if let Some(prefix) = named_prefix {
             let what = format!("prefix of {}", system.name());
             let prefixes = system.prefixes();
             let own = prefixes.iter().map(|(name, _)| *name);
@@ -74,7 +86,7 @@ impl ModelChoice {
         }
         let usual = CheckOptions::new(self.bounds.bounds(system)?);
         let from = match &self.from {
-            Some(_) => named,
+            Some(_) => named_prefix,
             None => system.usual_start(&usual.bounds),
         };
         Ok(CheckOptions {
@@ -100,19 +112,24 @@ impl ModelChoice {
     pub fn profiles(&self, system: &dyn System, bounds: Bounds) -> anyhow::Result<Vec<Profile>> {
         // A prefix asks for a single search. So do the user's bounds, unless this system applies
         // them to each of its profiles.
-        let is_one = self.from.is_some() || self.bounds.are_given() && !system.bounds_are_for_all();
+        let has_bounds_of_one_search = self.bounds.are_given() && !system.bounds_are_for_all();
+        let is_single_search = self.from.is_some() || has_bounds_of_one_search;
+
+        // `--bounds narrow` generates fewer searches, and drops the profile `WHOLE`. Refuse the
+        // flag if it can do neither. Only a model of a cluster has the ingredients to generate
+        // from.
         let is_narrow = self.bounds.base == BoundSet::Narrow;
-        let widens = self.is_unrestricted() && system.ingredients().is_some();
-        // `--bounds narrow` widens less, and drops `WHOLE`, the search within the default bounds.
-        // Refuse the flag if it can do neither.
-        if is_narrow && !widens && (is_one || !has_whole_and_others(system)) {
+        let generates = self.is_unrestricted() && system.ingredients().is_some();
+        let can_drop_whole = || !is_single_search && has_whole_and_others(system);
+        if is_narrow && !generates && !can_drop_whole() {
             refuse!(
                 "--bounds narrow drops the search `{WHOLE}` from several, which this check does not have; leave it out"
             );
         }
-        if is_one && self.profile.is_none() {
+        if is_single_search && self.profile.is_none() {
             return Ok(vec![Profile::new("", bounds)]);
         }
+
         let wide = || Profile::new("wide", system.wide_bounds());
         let wide = (self.bounds.base == BoundSet::Wide).then(wide);
         let mut profiles: Vec<Profile> = Vec::new();
@@ -126,6 +143,7 @@ impl ModelChoice {
                 profiles.push(proposed);
             }
         }
+
         if is_narrow && profiles.len() > 1 {
             profiles.retain(|profile| profile.name != WHOLE);
         }
@@ -140,8 +158,8 @@ impl ModelChoice {
     /// Returns whether generated searches can replace all predefined ones. Predefined searches
     /// still run if the user names one or sets their size.
     pub fn needs_no_profiles(&self, system: &dyn System) -> bool {
-        // A default check leaves out a profile that is "on request", because generated searches go
-        // beyond its bounds anyway.
+        // A profile is "on request" if generated searches go beyond its bounds anyway. A system
+        // that defines no profiles of its own has only such ones.
         let are_on_request = system.profiles().iter().all(|it| it.is_on_request);
         let is_named = self.profile.is_some() || self.from.is_some();
         are_on_request && !is_named && !self.bounds.choose_size()
@@ -197,14 +215,14 @@ pub fn profile_options(profile: &Profile, options: &CheckOptions) -> CheckOption
 /// anyway.
 fn check_property(system: &dyn System, name: &str) -> anyhow::Result<()> {
     let properties = system.properties();
-    let is_it = |property: &AboutProperty| property.name.eq_ignore_ascii_case(name);
-    let is_judged = |property: &&AboutProperty| property.kind != PropertyKind::Sometimes;
-    let judged = || properties.iter().filter(is_judged);
-    let names: Vec<&str> = judged().map(|property| property.name).collect();
-    if judged().any(is_it) {
+    let has_name = |property: &AboutProperty| property.name.eq_ignore_ascii_case(name);
+    let is_no_goal = |property: &&AboutProperty| property.kind != PropertyKind::Sometimes;
+    let choosable = || properties.iter().filter(is_no_goal);
+    let names: Vec<&str> = choosable().map(|property| property.name).collect();
+    if choosable().any(has_name) {
         return Ok(());
     }
-    if properties.iter().any(is_it) {
+    if properties.iter().any(has_name) {
         refuse!(
             "`{name}` is a goal, which every check includes; leave out --property, or choose \
              one of: {}",

@@ -1,9 +1,9 @@
 //! The results that the stages of a check collect. The stages are simulations and searches. Only
 //! [`super::verdict`] turns the results into a verdict.
 //!
-//! A *written* search is one that the system predefines; the others are *generated*. A *seed*
-//! stands for one random simulation, and *fails* if it violates a property. With `--shard`, several
-//! hosts each run one *shard* of the check.
+//! A check has the searches that the system *predefines*, and *generates* further ones with ever
+//! wider bounds. A *seed* stands for one random simulation, and *fails* if it violates a property.
+//! With `--shard`, several hosts each run one shard of the check.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,39 +20,43 @@ use super::seeds::CheckSeeds;
 /// The results of all stages so far.
 pub struct CheckResults<'a> {
     pub system: &'a dyn System,
-    /// The merged report of all written searches, or the report of a generated search with a
+    /// The merged report of all predefined searches, or the report of a generated search with a
     /// violation.
     pub report: Report,
-    /// True if there are no written searches, so that `report` merges the generated ones instead.
+    /// True if there are no predefined searches, so that `report` merges the generated ones
+    /// instead.
     pub is_all_generated: bool,
     /// The widest complete searches.
     pub frontier: Frontier,
     pub requests: Requests,
     pub gaps: Gaps,
-    /// The goals that some generated search missed although it was wide enough for them.
+    /// The goals for which some generated search was wide enough, but which it missed. Another
+    /// search or a seed must reach them, even if the user chose the bounds.
     pub due_goals: BTreeSet<&'static str>,
     /// Remarks that change no verdict.
     pub notes: Vec<String>,
     /// The things that the searches left out, apart from the states beyond their bounds.
     pub omissions: Omissions,
-    /// The number of written searches that never began, as after Ctrl-C or a violation.
+    /// The number of predefined searches that never began, as after Ctrl-C or a violation.
     pub not_begun: usize,
-    /// The written searches that check no liveness property, such as that the cluster can always
+    /// The predefined searches that check no liveness property, such as that the cluster can always
     /// recover.
     pub without_liveness: Vec<&'static str>,
-    /// The written searches that check a single property.
+    /// The predefined searches that check a single property.
     pub of_one_property: Vec<&'static str>,
     pub seeds: CheckSeeds<'a>,
     pub generated: Option<GeneratedRun>,
     /// The command that repeats the search with the violation, or else the check.
     pub repeat: String,
-    /// The goals that no search of this shard has reached. Those of another shard may.
+    /// Only with `--shard`: the goals that no predefined search of this shard has reached. Another
+    /// shard may reach them, so they are left to `tribunal merge`.
     pub missed_goals: Vec<&'static str>,
     /// True if the user chose bounds, which may be too tight for anything to happen.
     pub has_own_bounds: bool,
     /// True if this is one of several shards, none of which needs to cover everything.
     pub is_shard: bool,
-    /// True if the searches so far allow further stages to run.
+    /// False once a search has ended the check, by a violation, a missed goal or a limit. The seeds
+    /// can end it too, and `is_open` covers both.
     pub goes_on: bool,
 }
 
@@ -89,9 +93,12 @@ impl CheckResults<'_> {
         self.generated.as_ref().map(|_| &self.frontier)
     }
 
-    /// Records a search that visited all its states. `reached` holds the event counts of its
-    /// longest paths. The search joins the frontier only if it checked all properties
-    /// (`judges_all`).
+    /// Records a search that visited all its states. `judges_all` is true if it checked all
+    /// properties, and only then does it join the frontier.
+    ///
+    /// The search's bounds may allow events that never happen, such as writes without a leader. The
+    /// frontier must not claim these. So it gets `reached` instead, which has the events that
+    /// really happened on each of the longest paths, in the form of bounds.
     pub fn add_complete(&mut self, search: CompleteSearch, reached: &[Bounds], judges_all: bool) {
         let has_requests = |it: &Bounds| it.get(Limit::Operations) > 0 || it.get(Limit::Reads) > 0;
         // `reached` is empty for a system that is not modelled as nodes with clients. It has no
@@ -99,13 +106,16 @@ impl CheckResults<'_> {
         self.requests.are_allowed |= !reached.is_empty() && has_requests(&search.bounds);
         self.requests.are_made |= reached.iter().any(has_requests);
 
-        let is_event = |it: &Bounds, limit| limit != Limit::InFlight && it.get(limit) > 0;
-        // A system that can have writes must show some event to join the frontier. A system without
+        // A path without any event says nothing about a system with clients. But a system without
         // clients may do all its work from the initial state, with no counted event.
-        let needs_events = self.system.lacks(Limit::Operations).is_none();
-        let has_events =
-            |it: &&Bounds| !needs_events || Limit::ALL.into_iter().any(|limit| is_event(it, limit));
-        for &bounds in reached.iter().filter(|_| judges_all).filter(has_events) {
+        let why_no_writes = self.system.lacks(Limit::Operations);
+        let has_clients = why_no_writes.is_none();
+        let is_worth_naming = |path: &&Bounds| !has_clients || has_any_event(path);
+        for &bounds in reached
+            .iter()
+            .filter(|_| judges_all)
+            .filter(is_worth_naming)
+        {
             self.frontier.add(CompleteSearch { bounds, ..search });
         }
     }
@@ -140,10 +150,13 @@ impl CheckResults<'_> {
         Vec::from_iter(names)
     }
 
-    /// Marks the goals that neither a search nor a seed reached. Unless `are_all_due`, a goal
-    /// counts only if some search was wide enough for it.
+    /// Fails the goals that neither a search nor a seed reached. Unless `are_all_due`, only those
+    /// in `due_goals` are required.
+    ///
+    /// A goal that generated searches missed is only `NotTested`, because a wider search may still
+    /// reach it. This turns it into `NotReached`, which makes the verdict invalid.
     pub fn require_goals(&mut self, are_all_due: bool) {
-        // The work that is missing might have reached the goals.
+        // If some work is missing, that work might have reached the goals.
         let gaps = &self.gaps;
         let has_gaps = gaps.undecided.is_some() || gaps.lacks_write || gaps.lacks_work;
         if has_gaps || self.seeds.unfinished().is_some() {
@@ -186,4 +199,10 @@ impl CheckResults<'_> {
     pub fn can_resume(&self) -> bool {
         self.report.is_cut_short && self.verdict() != Verdict::Invalid
     }
+}
+
+/// Returns whether a path had any counted event. Messages in flight are a limit, but not an event.
+fn has_any_event(path: &Bounds) -> bool {
+    let has_happened = |limit: Limit| limit != Limit::InFlight && path.get(limit) > 0;
+    Limit::ALL.into_iter().any(has_happened)
 }

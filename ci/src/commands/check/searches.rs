@@ -1,8 +1,16 @@
-//! Runs the written (predefined) searches of a check, one after the other, until one refutes the
-//! system.
+//! Runs the searches that a system predefines, one after the other, and merges their reports. Each
+//! such search is a `Profile`.
 //!
-//! The *harm* of a seeded bug is the property that its listing says it violates. If a search finds
-//! another violation first, further searches look for the harm too.
+//! This is the second stage of `tribunal check`. A few random simulations may come before it, and
+//! more searches and simulations after it. The searches end:
+//!
+//! - at a violation, or at a missed goal that every search must reach;
+//! - at Ctrl-C;
+//! - after a few seconds, if an earlier simulation has already found a violation.
+//!
+//! With `--bug`, one more step may follow. `tribunal list bugs` says which property a seeded bug
+//! violates, its *listed property*. A search stops at its first violation, which is often of
+//! another property. The searches then briefly look for a violation of the listed property too.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -26,9 +34,9 @@ use super::model_choice::profile_options;
 use super::{check_error, time_and_left, time_left};
 use crate::commands::watchdog::Findings;
 
-/// In an unrestricted check, a search is abandoned at this multiple of its usual number of states.
-/// Otherwise a bug that makes the states infinite would keep the check from ever reaching the
-/// simulations (*seeds*) that follow the searches.
+/// With `SearchPlan::may_give_up`, a search is abandoned at this multiple of its usual number of
+/// states. Otherwise a bug that makes the states infinite would keep the check from ever reaching
+/// its later stages, which may find that bug.
 const GROWTH_MAX: u64 = 10;
 
 /// The multiple that applies once a search has been abandoned. The others will grow too, and the
@@ -39,44 +47,50 @@ const GROWTH_MAX_AFTER_GIVING_UP: u64 = 2;
 const STATES_ALLOWED_MIN: u64 = 500_000;
 
 /// The time limit for finding a violation of a seeded bug's listed property.
-const HARM_TIME_MAX: Duration = Duration::from_secs(15);
+const LISTED_PROPERTY_TIME_MAX: Duration = Duration::from_secs(15);
 
-/// The written searches of a check, and their limits.
+/// The predefined searches of a check, and their limits.
 pub struct SearchPlan<'a> {
     pub system: &'a dyn System,
     pub profiles: &'a [Profile],
     /// For each profile, the command that runs only that search.
     pub commands: &'a [String],
     pub options: &'a CheckOptions,
-    /// The folder for checkpoints.
+    /// The folder for checkpoints, from which `--resume` continues an unfinished search.
     pub folder: Option<&'a Path>,
     /// True if a search that grows far beyond its usual size is abandoned.
     pub may_give_up: bool,
-    /// The limit on the states of all searches together. It is set if the simulations before them
-    /// found a violation or were interrupted, so that the check can no longer be valid.
+    /// The limit on the states of all searches together. It is set if the first simulations found
+    /// a violation or were interrupted, so that the check can no longer be valid.
     pub states_max: Option<u64>,
+    /// With `--shard`, the outcomes of finished searches, so that a restart need not repeat them.
     pub journal: Option<&'a SearchJournal>,
+    /// The violations so far, for the *watchdog*. That thread prints them if it has to end the
+    /// check, as when a protocol's handler never returns.
     pub findings: &'a Findings,
     pub began: Instant,
 }
 
-/// The results of the written searches.
+/// The results of the predefined searches.
 pub struct SearchResults {
     /// The merged report of all searches.
     pub report: Report,
     /// The name of the search that refuted the system; empty if none did.
     pub refuting: &'static str,
-    /// True if the first search that left the verdict unknown was abandoned for its size.
+    /// True if a search was abandoned for its size, and no earlier search was already unknown for
+    /// another reason. The caller then goes on with the later stages, despite the unknown verdict.
     pub has_overgrown: bool,
     /// The things that the searches left out, apart from the states beyond their bounds.
     pub omissions: Omissions,
     pub complete: Vec<CompleteProfile>,
 }
 
-/// A written search that has visited all its states.
+/// A predefined search that has visited all its states.
 pub struct CompleteProfile {
     pub search: CompleteSearch,
-    /// The event counts of the search's longest paths.
+    /// The events that really happened on each of the search's longest paths, in the form of
+    /// bounds. The frontier claims only these, since the search's own bounds may allow more than
+    /// can happen.
     pub reached: Vec<Bounds>,
     /// True if the search checked all properties, and not just one.
     pub judges_all: bool,
@@ -87,6 +101,7 @@ struct Searches<'a> {
     plan: SearchPlan<'a>,
     interrupt: Interrupt,
     line: ProgressLine,
+    /// The usual sizes and times of the searches, for their limits and for the progress line.
     eta: EtaCache,
     reports: Vec<(&'static str, Report)>,
     /// The number of states of the searches so far. `time` is their total time.
@@ -120,7 +135,7 @@ pub fn run(plan: SearchPlan<'_>) -> anyhow::Result<SearchResults> {
     searches.finish(unfit_prefix)
 }
 
-/// A prefix whose steps the system does not take, and the error message.
+/// The name of a prefix whose fixed steps are not possible in this system, and the error message.
 type UnfitPrefix = (&'static str, String);
 
 impl Searches<'_> {
@@ -143,7 +158,8 @@ impl Searches<'_> {
                 ..profile_options(profile, options)
             };
             let report = match self.search(index, &search_options) {
-                // Another search may accept the prefix.
+                // Go on, because a later search may find a violation, which is the better finding.
+                // Otherwise `finish` reports this prefix.
                 Err(error @ CheckError::PrefixDoesNotFit { prefix, .. }) if profiles.len() > 1 => {
                     unfit_prefix.get_or_insert((prefix, error.to_string()));
                     continue;
@@ -151,18 +167,20 @@ impl Searches<'_> {
                 report => report.map_err(check_error)?,
             };
 
-            // Ctrl-C after the last state of a search interrupts the next one.
+            // If Ctrl-C came too late to cut this search short, go on. It will cut the next one.
             let is_interrupted = report.is_cut_short && self.interrupt.is_set();
             let is_last = is_interrupted || self.is_refuted(&report) || self.states_left() == 0;
-            let harm = listed_property(system, &report)
+
+            // With `--property`, the user wants only that property.
+            let listed = listed_property(system, &report)
                 .filter(|_| has_violation(&report) && options.property.is_none());
-            if let Some(property) = harm {
+            if let Some(property) = listed {
                 self.announce_violation(index, &report, property);
             }
             self.reports.push((profile.name, report));
 
-            if let Some(property) = harm {
-                self.search_harm(index, property, time);
+            if let Some(property) = listed {
+                self.search_listed_property(index, property, time);
             }
             if is_last {
                 break;
@@ -179,12 +197,13 @@ impl Searches<'_> {
         let is_missed =
             |goal: &PropertyReport| goal.result == PropertyResult::NotReached && goal.everywhere;
         let is_correct_version = self.plan.options.bug.is_none();
-        has_violation(report) || is_correct_version && report.properties.iter().any(is_missed)
+        let misses_goal = is_correct_version && report.properties.iter().any(is_missed);
+        has_violation(report) || misses_goal
     }
 
     /// Prints a violation at once, because the search for the bug's listed property may take a
     /// while.
-    fn announce_violation(&mut self, index: usize, report: &Report, harm: &str) {
+    fn announce_violation(&mut self, index: usize, report: &Report, listed: &str) {
         let first = report.violated().next();
         let named = first.map(|it| (it.name, it.why.as_deref().unwrap_or_default()));
         let repeat = self.plan.commands[index].clone();
@@ -192,13 +211,20 @@ impl Searches<'_> {
 
         self.line.finish();
         let violated = joined(report.violated().map(|property| property.name), ", ");
-        eprintln!("found a violation of {violated}; looking for one of {harm} too");
+        eprintln!("found a violation of {violated}; looking for one of {listed} too");
     }
 
     /// Looks for a violation of one property, in the searches from `first` on.
-    fn search_harm(&mut self, first: usize, property: &str, time_left: Option<Duration>) {
+    fn search_listed_property(
+        &mut self,
+        first: usize,
+        property: &str,
+        time_left: Option<Duration>,
+    ) {
         let began = Instant::now();
-        let limit = time_left.map_or(HARM_TIME_MAX, |time| time.min(HARM_TIME_MAX));
+        let limit = time_left.map_or(LISTED_PROPERTY_TIME_MAX, |time| {
+            time.min(LISTED_PROPERTY_TIME_MAX)
+        });
 
         for (index, profile) in self.plan.profiles.iter().enumerate().skip(first) {
             let Some(time) = limit.checked_sub(began.elapsed()) else {
@@ -221,7 +247,8 @@ impl Searches<'_> {
 
     /// Runs the search with this index, and shows its progress.
     fn search(&mut self, index: usize, options: &CheckOptions) -> Result<Report, CheckError> {
-        let (states_max, states_left) = (self.states_allowed(index), self.states_left());
+        // Two limits apply: one on this search, and one on all searches together.
+        let (states_allowed, states_left) = (self.states_allowed(index), self.states_left());
         let system = self.plan.system;
         let mut extras = SearchExtras::default();
         extras.skips_liveness = self.plan.profiles[index].skips_liveness;
@@ -234,7 +261,7 @@ impl Searches<'_> {
                 self.plan.findings.keep_violation(None, repeat);
             }
             self.show_progress(index, &progress);
-            let is_spent = progress.states_unique > states_max.min(states_left);
+            let is_spent = progress.states_unique > states_allowed.min(states_left);
             if is_spent && progress.phase == Phase::Exploring {
                 return ControlFlow::Break(());
             }
@@ -256,7 +283,7 @@ impl Searches<'_> {
                 reached: outcome.reached,
                 judges_all: self.plan.profiles[index].property.is_none(),
             });
-        } else if report.states_unique > states_max {
+        } else if report.states_unique > states_allowed {
             self.give_up(index, &mut report);
         } else if report.states_unique > states_left {
             report.verdict =
@@ -274,7 +301,7 @@ impl Searches<'_> {
     /// has a limit.
     fn states_allowed(&self, index: usize) -> u64 {
         let (system, profile) = (self.plan.system.name(), self.plan.profiles[index].name);
-        // The usual sizes of the default searches ship with the program.
+        // The usual sizes of the built-in systems' searches ship with the program.
         match self.eta.shipped_states(system, profile) {
             Some(usual) if self.plan.may_give_up => STATES_ALLOWED_MIN.max(usual * self.growth_max),
             _ => u64::MAX,
@@ -323,14 +350,16 @@ impl Searches<'_> {
         });
     }
 
-    /// Counts a default search with no step as valid, unless all are empty. A protocol may do
-    /// nothing before a timeout, and some default searches allow no timeouts.
-    fn excuse_empty_defaults(&mut self) {
+    /// Counts a generic search in which nothing happened as valid, unless all were like that.
+    ///
+    /// A system that predefines no searches gets *generic* ones, which are not tailored to it. Some
+    /// of them allow no timeouts, and a protocol may do nothing before its first timeout. Such an
+    /// empty search would otherwise make the verdict unknown.
+    fn excuse_empty_generic_searches(&mut self) {
         let is_empty = |report: &Report| report.states_unique < 2 && !report.is_cut_short;
-        // The default searches, for a system that defines none of its own, are all marked to run
-        // only on request.
-        let are_defaults = self.plan.profiles.iter().all(|it| it.is_on_request);
-        if !are_defaults || self.reports.iter().all(|(_, report)| is_empty(report)) {
+        // Generic searches have the mark `is_on_request`.
+        let are_generic = self.plan.profiles.iter().all(|it| it.is_on_request);
+        if !are_generic || self.reports.iter().all(|(_, report)| is_empty(report)) {
             return;
         }
         for (_, report) in &mut self.reports {
@@ -348,7 +377,7 @@ impl Searches<'_> {
             refuse!("no search of {} can begin: {why}", self.plan.system.name());
         }
 
-        self.excuse_empty_defaults();
+        self.excuse_empty_generic_searches();
         let mut report = Report::of_all(self.reports);
         let mut searches = report.profiles.iter();
         let refuting = searches.rfind(|search| search.verdict == Verdict::Invalid);
@@ -356,6 +385,7 @@ impl Searches<'_> {
         if let Some((prefix, why)) = unfit_prefix
             && report.verdict != Verdict::Invalid
         {
+            // Report the prefix as a goal that was missed, which makes the verdict invalid.
             report.miss(prefix, why);
         }
 
@@ -377,9 +407,10 @@ pub fn search_once(
     mut extras: SearchExtras,
     progress: &mut dyn FnMut(Progress) -> ControlFlow<()>,
 ) -> Result<SearchOutcome, CheckError> {
-    if !registered::is_own(system.name()) {
-        // SAFETY: this frees the parts of all states when the search ends, so no copy of a state
-        // may outlive the search. No built-in system keeps one.
+    let is_users_protocol = registered::is_own(system.name());
+    if !is_users_protocol {
+        // SAFETY: states share their nodes and messages, and this frees all of those when the
+        // search ends. So no copy of a state may outlive the search. No built-in system keeps one.
         unsafe { extras.free_states() };
     }
 
@@ -419,8 +450,8 @@ fn progress_text(
 ) -> String {
     let mib = progress.memory.map(|bytes| bytes >> 20);
     let memory = mib.map(|mib| format!(", {mib} MiB"));
-    // A warning for the progress line, if the last attempt to save a checkpoint failed.
-    let kept = match progress.is_unkept {
+    // `is_unkept` says that the last attempt to save a checkpoint failed.
+    let save_warning = match progress.is_unkept {
         true => "; cannot be saved: is the disk full?",
         false => "",
     };
@@ -430,7 +461,7 @@ fn progress_text(
             "found a violation, looking for the shortest counterexample".to_owned()
         }
         Phase::Exploring => format!(
-            "{} states{}{}{kept}",
+            "{} states{}{}{save_warning}",
             with_commas(states),
             time_and_left(time, left),
             memory.unwrap_or_default()

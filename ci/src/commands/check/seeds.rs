@@ -1,9 +1,11 @@
-//! The simulations of a check whose flags restrict neither its bounds nor its properties. Some run
-//! before its searches, and more after them. A *seed* stands for one simulation, and a *run* here
-//! is one batch of seeds.
+//! The random simulations of a check. The code calls each a *seed*, and runs them in batches. A
+//! `SeedRun` is the result of one batch.
 //!
-//! Seeds find most bugs within a second, whereas a search may take a minute. The seeds are fixed,
-//! so that all hosts give the same verdict.
+//! A first batch comes before the searches, because seeds find most bugs within a second, whereas a
+//! search may take a minute. A larger one comes after them. These seeds count up from 1, so that
+//! all hosts give the same verdict. With `--for TIME`, a last batch runs until its time is up.
+//!
+//! A simulation cannot obey the user's bounds or `--property`, so a check with such flags has none.
 
 use std::time::{Duration, Instant};
 
@@ -22,21 +24,23 @@ const FIRST_TIME_DIVISOR: u32 = 10;
 /// More seeds than a host runs in a year, so that only a time limit ends them.
 const ENDLESS_SEEDS: u64 = 1 << 48;
 
-/// The number of separate ranges for the seeds of `--for`; `--salt` chooses one. The seeds stay
-/// below 2⁵³, so that every JSON reader holds them exactly.
+/// A user who repeats a check with `--for` can pass another `--salt` to get other seeds. Each salt
+/// begins `SEEDS_OF_A_SALT` seeds later, which is more than a check runs in practice. Salts wrap
+/// around at `SALTS`, so that the seeds stay below 2⁵³ and every JSON reader holds them exactly.
 const SALTS: u64 = 1 << 20;
 const SEEDS_OF_A_SALT: u64 = 1 << 32;
 
 /// The seeds that a check has run so far.
 pub struct CheckSeeds<'a> {
     request: &'a CheckRequest,
+    /// The violations so far, for the watchdog thread to print if it has to end the check.
     findings: Findings,
     began: Instant,
     /// The lowest seed that is not yet assigned, to this shard or to another.
     next: u64,
     /// The seeds that a time limit has kept from running.
     owed: Vec<Seeds>,
-    runs: Vec<SeedRun>,
+    batches: Vec<SeedRun>,
 }
 
 impl<'a> CheckSeeds<'a> {
@@ -47,7 +51,7 @@ impl<'a> CheckSeeds<'a> {
             began,
             next: 1,
             owed: Vec::new(),
-            runs: Vec::new(),
+            batches: Vec::new(),
         }
     }
 
@@ -85,9 +89,14 @@ impl<'a> CheckSeeds<'a> {
 
     /// Assigns the next `count` seeds to the shards, and returns this shard's share, if it has any.
     fn take_next(&mut self, count: u64) -> Option<Seeds> {
-        let (part, parts) = self.request.part();
-        let before = |part: usize| (u128::from(count) * part as u128 / parts as u128) as u64;
-        let (first, end) = (self.next + before(part - 1), self.next + before(part));
+        // Shards are numbered from 1.
+        let (shard, shards) = self.request.part();
+        let seeds_up_to =
+            |shard: usize| (u128::from(count) * shard as u128 / shards as u128) as u64;
+        let (first, end) = (
+            self.next + seeds_up_to(shard - 1),
+            self.next + seeds_up_to(shard),
+        );
         self.next += count;
 
         let last = end - 1;
@@ -113,17 +122,17 @@ impl<'a> CheckSeeds<'a> {
         };
         let run = simulate::for_check(&source, seeds, limit, stage, &self.findings)?;
         let first = seeds.first + run.report.seeds_run;
-        self.runs.push(run);
+        self.batches.push(run);
         Ok((first <= seeds.last).then_some(Seeds { first, ..seeds }))
     }
 
-    /// The run in which a seed has failed.
+    /// Returns the batch in which a seed has *failed*, that is, violated a property.
     pub fn failed(&self) -> Option<&SeedRun> {
-        self.runs.iter().find(|run| run.has_failed())
+        self.batches.iter().find(|run| run.has_failed())
     }
 
     pub fn is_interrupted(&self) -> bool {
-        self.runs.iter().any(SeedRun::is_interrupted)
+        self.batches.iter().any(SeedRun::is_interrupted)
     }
 
     /// Returns whether a failure or Ctrl-C forbids further seeds.
@@ -137,17 +146,18 @@ impl<'a> CheckSeeds<'a> {
         (count > 0).then_some(count)
     }
 
-    /// The run that the report shows: one that has failed, or else the one with the most seeds.
+    /// Returns the batch that the report shows: one that has failed, or else the one with the most
+    /// seeds.
     pub fn main_run(&self) -> Option<&SeedRun> {
-        let largest = || self.runs.iter().max_by_key(|run| run.report.seeds_run);
+        let largest = || self.batches.iter().max_by_key(|run| run.report.seeds_run);
         self.failed().or_else(largest)
     }
 
-    /// Returns, for each progress property, the number of seeds that checked it, summed over all
-    /// runs.
+    /// Returns, for each progress property, how many of all seeds checked it (`judged`). A seed
+    /// skips such a property in some cases, which `exemption` describes.
     pub fn judged(&self) -> Vec<JudgedSeeds> {
         let mut sums: Vec<JudgedSeeds> = Vec::new();
-        for count in self.runs.iter().flat_map(|run| run.report.judged()) {
+        for count in self.batches.iter().flat_map(|run| run.report.judged()) {
             let Some(sum) = sums.iter_mut().find(|sum| sum.name == count.name) else {
                 sums.push(count);
                 continue;
@@ -159,17 +169,17 @@ impl<'a> CheckSeeds<'a> {
         sums
     }
 
-    /// Says in how many seeds the checker gave up on finding an order of the operations, if in any.
+    /// Says in how many seeds the linearizability checker gave up on the history, if in any.
     pub fn unjudged_histories(&self) -> Option<String> {
-        // The count `WHOLE_HISTORY` exists only if the checker gave up on some seed, so this is
-        // never `Some(0)`.
+        // A batch lists the check of its histories as the pseudo-property `WHOLE_HISTORY`, but only
+        // if some seed skipped it. So this closure never returns `Some(0)`.
         let unjudged = |run: &SeedRun| {
             let mut counts = run.report.judged().into_iter();
             let count = counts.find(|it| it.name == JudgedSeeds::WHOLE_HISTORY)?;
             Some(count.seeds - count.judged)
         };
-        let first = self.runs.iter().find(|run| unjudged(run).is_some())?;
-        let count: u64 = self.runs.iter().filter_map(unjudged).sum();
+        let first = self.batches.iter().find(|run| unjudged(run).is_some())?;
+        let count: u64 = self.batches.iter().filter_map(unjudged).sum();
         Some(format!(
             "{count} of the simulations had too many open operations to check their history; \
              `{}` names the first",
@@ -178,16 +188,16 @@ impl<'a> CheckSeeds<'a> {
     }
 
     pub fn count(&self) -> u64 {
-        self.runs.iter().map(|run| run.report.seeds_run).sum()
+        self.batches.iter().map(|run| run.report.seeds_run).sum()
     }
 
     pub fn time(&self) -> Duration {
-        self.runs.iter().map(|run| run.report.time).sum()
+        self.batches.iter().map(|run| run.report.time).sum()
     }
 
     /// Returns whether any seed has reached `goal`.
     pub fn has_reached(&self, goal: &str) -> bool {
-        let mut goals = self.runs.iter().flat_map(|run| &run.report.properties);
+        let mut goals = self.batches.iter().flat_map(|run| &run.report.properties);
         goals.any(|it| it.name == goal && it.result == PropertyResult::Reached)
     }
 
@@ -198,7 +208,7 @@ impl<'a> CheckSeeds<'a> {
             let is_same = |it: &PropertyReport| it.name == of_seed.name;
             of_seed.result == PropertyResult::Violated && search.violated().any(is_same)
         };
-        self.runs
+        self.batches
             .retain(|run| !run.report.properties.iter().any(is_found));
     }
 }

@@ -1,9 +1,10 @@
-//! One shard, or part, of a check: its results for `merge`, and the journal from which it resumes
-//! after a restart.
+//! The files of one *part* (a shard) of a check that `--shard` splits among hosts.
 //!
-//! The results are a table, with a *row* for each *written* search, which is one that the system
-//! predefines. The searches that the check generates, and its simulations (*seeds*), get a row only
-//! if they are not valid.
+//! - The result file is for `tribunal merge`, which joins the parts into one verdict. It is a
+//!   table, with a *row* for each search that the system predefines. The searches that the check
+//!   generates, and its simulations (*seeds*), get a row only if they are not valid.
+//! - The *journal* has the outcomes of finished searches. A CI scheduler starts a part again when
+//!   its host is lost, and the new start then need not repeat them.
 
 use std::path::PathBuf;
 
@@ -36,7 +37,7 @@ impl<'a> Part<'a> {
         let (Some(shard), command) = (&request.shard, &request.command) else {
             return Ok(None);
         };
-        let begun = begin(command, shard)?;
+        let begun = initial_result(command, shard)?;
         begun.save(&shard.out)?;
 
         let journal_file = begun.file_in(&shard.out).with_extension("searches");
@@ -64,7 +65,7 @@ impl<'a> Part<'a> {
         let Shard {
             number, count, out, ..
         } = self.shard;
-        finish(self.begun, self.command, results).save(out)?;
+        final_result(self.begun, self.command, results).save(out)?;
 
         let seeds = &results.seeds;
         let is_cut =
@@ -81,20 +82,28 @@ impl<'a> Part<'a> {
 }
 
 /// Returns the result of a part that has just begun. It keeps the violations from an earlier start.
-fn begin(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
+fn initial_result(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
     // The empty name selects the whole check, not one of its searches.
     let command = command.line("");
-    let of = command.strip_prefix(&program::name()).unwrap_or(&command);
-    let (plan, place) = (shard.searches.join("\n"), (shard.number, shard.count));
+    let arguments = command.strip_prefix(&program::name()).unwrap_or(&command);
+    // `merge` joins only parts that have the same arguments, and the same digest of this list.
+    let all_searches = shard.searches.join("\n");
+    let place = (shard.number, shard.count);
     let mut part = ShardResult {
         is_complete: false,
         // The number of rows that `merge` expects from all parts together.
         pieces: shard.searches.len(),
-        ..ShardResult::new(of.trim().to_owned(), plan, Some(place), Summary::default())
+        ..ShardResult::new(
+            arguments.trim().to_owned(),
+            all_searches,
+            Some(place),
+            Summary::default(),
+        )
     };
 
     if let Some(earlier) = part.read_earlier(&shard.out)? {
-        // This start takes over no result as its own, so all earlier violations are kept.
+        // The closure names the earlier rows that are copied into the new table, and so need not be
+        // kept separately. A check copies none: it resumes from the journal, and writes new rows.
         part.keep_violations_of(earlier, |_| false);
     }
     if let Some(note) = part.describe_earlier_violations(&shard.out) {
@@ -104,12 +113,16 @@ fn begin(command: &CheckCommand, shard: &Shard) -> anyhow::Result<ShardResult> {
 }
 
 /// Completes the part's result with a row for each search, and for the seeds if they failed.
-fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>) -> ShardResult {
+fn final_result(
+    part: ShardResult,
+    command: &CheckCommand,
+    results: &CheckResults<'_>,
+) -> ShardResult {
     let CheckResults { report, seeds, .. } = results;
     let time = results.time();
     let began_unix_ms = part.began_unix_ms;
     let mut summary = Summary::default();
-    let mut enter = |verdict, why: &str, row| {
+    let mut add_row = |verdict, why: &str, row| {
         summary.add_group(FailureGroup {
             system: system_label(report.system, report.bug),
             kind: why.to_owned(),
@@ -129,19 +142,23 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
             ..ResultRow::default()
         };
         let why = search.why.as_deref().unwrap_or_default();
-        enter(to_conclusion(&search.verdict), why, row);
+        add_row(to_conclusion(&search.verdict), why, row);
     }
-    // Add a row for the verdict, unless a written search or a failed seed already carries it.
-    let are_written_valid = report
+
+    // `merge` takes the worst verdict of all rows. So if the check is not valid, some row must say
+    // so. Add one, unless a predefined search above or a failed seed below already does.
+    let are_predefined_valid = report
         .profiles
         .iter()
         .all(|search| search.verdict == Verdict::Valid);
     let verdict = results.verdict();
     let is_refuted_by_search = report.violated().next().is_some();
-    let has_own_row = seeds.failed().is_some() && !is_refuted_by_search;
-    if are_written_valid && verdict != Verdict::Valid && !has_own_row {
-        // An invalid verdict, a limit or an undecided property comes from the generated searches.
-        // Any other unknown verdict is put down to the seeds.
+    let is_refuted_only_by_seed = seeds.failed().is_some() && !is_refuted_by_search;
+    let has_row_for_verdict = !are_predefined_valid || is_refuted_only_by_seed;
+    if verdict != Verdict::Valid && !has_row_for_verdict {
+        // Name the row after the generated searches if they found a violation, hit a limit or left
+        // a property undecided. The other reasons for an unknown verdict mostly concern the seeds:
+        // they were interrupted, ran out of time, or had a history that was too hard to check.
         let is_of_seeds = verdict != Verdict::Invalid
             && results.gaps.limit.is_none()
             && results.gaps.undecided.is_none();
@@ -160,8 +177,9 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
             (_, Some(property)) => format!("violates {}", property.name),
             (_, None) => "a search could not begin".to_owned(),
         };
-        enter(to_conclusion(&verdict), &why, row);
+        add_row(to_conclusion(&verdict), &why, row);
     }
+
     if let Some(seeds) = seeds.failed() {
         let mut properties = seeds.report.properties.iter();
         let broken = properties.find(|it| it.result == PropertyResult::Violated);
@@ -173,15 +191,17 @@ fn finish(part: ShardResult, command: &CheckCommand, results: &CheckResults<'_>)
             ..ResultRow::default()
         };
         let why = format!("violates {}", broken.map_or("a property", |it| it.name));
-        enter(to_conclusion(&seeds.report.verdict), &why, row);
+        add_row(to_conclusion(&seeds.report.verdict), &why, row);
     }
-    let is_whole = summary.verdict().0 == Conclusion::Valid;
+
+    let (worst_row, _) = summary.verdict();
+    let is_valid = worst_row == Conclusion::Valid;
     ShardResult {
         is_complete: true,
         seconds: time.as_secs_f64(),
         // After a violation, the remaining searches do not run and have no rows. So only a valid
         // part tells `merge` how many rows to expect; 0 means any number.
-        pieces: if is_whole { part.pieces } else { 0 },
+        pieces: if is_valid { part.pieces } else { 0 },
         states: report.states_unique,
         missed: results
             .missed_goals

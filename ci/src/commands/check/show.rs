@@ -1,8 +1,8 @@
 //! The output of `tribunal check`, as JSON and as text. `simulate` shares some of the helpers.
 //!
-//! A check runs the system's predefined searches (*profiles*), then *widens* by generating searches
-//! with ever larger bounds, and also simulates *seeds*. A *run* here is one batch of seeds, or all
-//! generated searches together.
+//! A check runs the searches that the system predefines (*profiles*), generates further searches
+//! with ever wider bounds, and runs batches of random simulations (*seeds*). The text has a title,
+//! the figures of the searches, any counterexamples, and last the verdict.
 
 use std::time::Duration;
 
@@ -39,15 +39,19 @@ pub struct CheckJson {
     host: &'static str,
     from: Option<&'static str>,
     engine: &'static str,
+    /// The value of `--salt`, which varies the fingerprints of states.
     salt: u64,
     bounds: Value,
     states: Value,
     depth: u64,
     memory_bytes: Option<u64>,
     collision_probability: f64,
+    /// The bounds that kept a search from further states.
     limits_hit: Vec<&'static str>,
+    /// The counts of actions and of reached goals.
     coverage: Value,
     properties: Vec<Value>,
+    /// The kinds of event that the system can have, but that happened in no search.
     never_happened: Vec<&'static str>,
     /// The properties that were checked in only some of the states.
     exemptions: Vec<Exemption>,
@@ -61,7 +65,7 @@ pub struct CheckJson {
     assumptions: Vec<String>,
     reductions: Vec<&'static str>,
     profiles: Vec<Value>,
-    /// The complete searches that no other contains, if the check has widened.
+    /// The complete searches that no other contains, if the check has generated any.
     #[serde(skip_serializing_if = "Option::is_none")]
     frontier: Option<Vec<Value>>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -69,9 +73,10 @@ pub struct CheckJson {
     repeat: String,
     /// The total number of seeds that ran.
     seeds_run: u64,
-    /// The run of seeds that refuted the system, or else the largest run.
+    /// The batch of seeds that refuted the system, or else the largest batch.
     #[serde(skip_serializing_if = "Option::is_none")]
     simulated: Option<CliOutput<SimulateJson>>,
+    /// The totals of the generated searches.
     #[serde(skip_serializing_if = "Option::is_none")]
     generated: Option<GeneratedRun>,
     /// The command that continues after a limit ended the search.
@@ -88,19 +93,20 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         repeat,
         ..
     } = results;
-    // `seen` is the batch of seeds that the report shows, and `refutes` the batch with a violation,
-    // if there is one.
-    let (seen, refutes) = (seeds.main_run(), seeds.failed());
-    let broken = refutes.iter().flat_map(|seen| &seen.report.properties);
-    let broken = broken.filter(|property| property.result == PropertyResult::Violated);
-    let broken: Vec<&PropertyReport> = broken.collect();
-    let is_other = |one: &&PropertyReport| broken.iter().all(|other| other.name != one.name);
-    let properties = report.properties.iter().filter(is_other);
+    let (shown_batch, failed_batch) = (seeds.main_run(), seeds.failed());
+    let of_seed = failed_batch
+        .iter()
+        .flat_map(|batch| &batch.report.properties);
+    let violated_by_seed = of_seed.filter(|property| property.result == PropertyResult::Violated);
+    let violated_by_seed: Vec<&PropertyReport> = violated_by_seed.collect();
+    let is_other = |one: &&PropertyReport| violated_by_seed.iter().all(|it| it.name != one.name);
+    let of_searches = report.properties.iter().filter(is_other);
     // List the seed's violation first: HTML pages and replays take the first violation, with the
     // conditions of the seed.
-    let properties = broken.iter().copied().chain(properties);
+    let properties = violated_by_seed.iter().copied().chain(of_searches);
+
     let limits_hit = report.limits_hit.iter().map(|limit| limit.name());
-    let own = CheckJson {
+    let fields = CheckJson {
         system: report.system,
         bug: report.bug,
         host: report.host.name(),
@@ -133,13 +139,16 @@ pub fn to_json(results: &CheckResults<'_>, go_on: Option<&str>) -> CliOutput<Che
         reductions: Vec::from_iter(results.omissions.reductions.clone()),
         frontier: results.widened_frontier().map(Frontier::to_json),
         notes: notes(results),
-        repeat: refutes.map_or(repeat, |seen| &seen.repeat).to_owned(),
+        repeat: failed_batch
+            .map_or(repeat, |batch| &batch.repeat)
+            .to_owned(),
         seeds_run: seeds.count(),
-        simulated: seen.map(|seen| simulate::to_json(results.system, &seen.report, &seen.repeat)),
+        simulated: shown_batch
+            .map(|batch| simulate::to_json(results.system, &batch.report, &batch.repeat)),
         generated: results.generated.clone(),
         go_on: go_on.map(str::to_owned),
     };
-    with_verdict("check", &results.verdict(), results.time(), own)
+    with_verdict("check", &results.verdict(), results.time(), fields)
 }
 
 fn profile_json(profile: &ProfileReport) -> Value {
@@ -179,17 +188,18 @@ fn unheeded_messages(results: &CheckResults<'_>) -> Vec<String> {
     unheeded.map(note).collect()
 }
 
+/// Wraps a command's own JSON `fields` in those that all commands share, such as the verdict.
 pub(crate) fn with_verdict<T>(
     command: &'static str,
     verdict: &Verdict,
     time: Duration,
-    own: T,
+    fields: T,
 ) -> CliOutput<T> {
     let reason = match verdict {
         Verdict::Unknown(reason) => Some(reason.clone()),
         Verdict::Valid | Verdict::Invalid => None,
     };
-    CliOutput::new(command, to_conclusion(verdict), reason, time, own)
+    CliOutput::new(command, to_conclusion(verdict), reason, time, fields)
 }
 
 pub(crate) fn to_conclusion(verdict: &Verdict) -> Conclusion {
@@ -227,7 +237,7 @@ pub(crate) fn property_json(property: &PropertyReport) -> Value {
     if property.result == PropertyResult::Violated {
         object["why"] = json!(property.why);
         // A path that begins with a prefix is not known to be the shortest.
-        object["shortest"] = json!(property.is_shortest && scripted_steps(property) == 0);
+        object["shortest"] = json!(property.is_shortest && prefix_steps(property) == 0);
         if let Some(hint) = &property.hint {
             object["hint"] = json!(hint);
         }
@@ -251,8 +261,8 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
     if detail == Detail::Full && report.profiles.len() > 1 {
         text += &table(profile_rows(report));
     }
-    if let Some(run) = seeds.failed() {
-        return text + &failed_seed_text(results, run, picture, detail);
+    if let Some(batch) = seeds.failed() {
+        return text + &failed_seed_text(results, batch, picture, detail);
     }
 
     text += &match detail {
@@ -267,15 +277,15 @@ pub fn to_text(results: &CheckResults<'_>, picture: bool, detail: Detail) -> Str
     }
     text += &notes_text(results);
 
-    let mut covered = coverage_text(results);
+    let mut scope = scope_text(results);
     if seeds.count() > 0 {
         let count = with_commas(seeds.count());
-        covered += &format!(", and {count} simulations of larger clusters");
+        scope += &format!(", and {count} simulations of larger clusters");
     }
     text += &footer(
         &results.verdict(),
         &report.properties,
-        &covered,
+        &scope,
         repeat,
         picture,
     );
@@ -304,7 +314,7 @@ fn notes_text(results: &CheckResults<'_>) -> String {
 /// Shows the counterexample of a seed, after any that searches found for other properties.
 fn failed_seed_text(
     results: &CheckResults<'_>,
-    run: &SeedRun,
+    batch: &SeedRun,
     picture: bool,
     detail: Detail,
 ) -> String {
@@ -318,11 +328,11 @@ fn failed_seed_text(
         text += &format!("again:   {repeat}\n\nA simulation has found another violation.\n\n");
     }
 
-    text += &simulate::findings_text(&run.report, detail);
+    text += &simulate::findings_text(&batch.report, detail);
     text += &notes_text(results);
-    let all = run.report.properties.iter().chain(of_searches);
+    let all = batch.report.properties.iter().chain(of_searches);
     let all: Vec<PropertyReport> = all.cloned().collect();
-    text + &footer(&Verdict::Invalid, &all, "", &run.repeat, picture)
+    text + &footer(&Verdict::Invalid, &all, "", &batch.repeat, picture)
 }
 
 /// The tables of properties, figures and actions.
@@ -339,7 +349,7 @@ fn all_tables(report: &Report) -> String {
 }
 
 /// Says what a valid verdict covers: the bounds of a single search, or the totals of several.
-fn coverage_text(results: &CheckResults<'_>) -> String {
+fn scope_text(results: &CheckResults<'_>) -> String {
     let report = &results.report;
     let states = with_commas(covered::state_count(results));
     // `whole` counts the generated searches that visited all their states.
@@ -353,8 +363,9 @@ fn coverage_text(results: &CheckResults<'_>) -> String {
     }
 }
 
-/// Names the setting that cut a search short, if it has its default value. Lists of bounds
-/// otherwise omit such settings.
+/// Names the system's own bound, such as its number of rounds, if that kept a search from further
+/// states. Such a bound is a setting. Lists of bounds omit a setting that has its default value, so
+/// it is named here only in that case.
 pub(super) fn own_bound_text(results: &CheckResults<'_>, bounds: &[(&str, u64)]) -> Option<String> {
     let name = results.omissions.own_bound?;
     let setting = results
@@ -583,11 +594,13 @@ fn figure_rows(report: &Report) -> Builder {
 /// Names the bounds that kept a search from further states, if any.
 pub(super) fn bounds_reached(results: &CheckResults<'_>) -> Option<String> {
     let report = &results.report;
-    // A bound of 0 is always reached, which says nothing. `report.bounds` is used to recognise such
-    // a bound only if there is a single search, since several have different bounds.
+    // A bound of 0 is always reached, which says nothing. So leave out the events that happened in
+    // no search, and those whose bound is 0. Only a single search has one bound for each event.
+    let is_single_search = report.profiles.len() <= 1;
     let hit = report.limits_hit.iter().filter(|limit| {
-        !report.never.contains(limit)
-            && (report.profiles.len() > 1 || !report.bounds.contains(&(limit.name(), 0)))
+        let has_never_happened = report.never.contains(limit);
+        let is_zero = is_single_search && report.bounds.contains(&(limit.name(), 0));
+        !has_never_happened && !is_zero
     });
     let names = joined(
         hit.map(|limit| limit.name())
@@ -609,7 +622,7 @@ pub(crate) fn table(rows: Builder) -> String {
 }
 
 /// Counts the steps of a counterexample that belong to its prefix.
-fn scripted_steps(property: &PropertyReport) -> usize {
+fn prefix_steps(property: &PropertyReport) -> usize {
     property.path.iter().filter(|step| step.prefix).count()
 }
 
@@ -618,12 +631,12 @@ pub(crate) fn path_text(property: &PropertyReport) -> String {
     let (why, steps) = (property.why.as_deref(), property.path.len());
     let why = why.unwrap_or_default();
     let mut text = format!("{} is violated: {why}\n", property.name);
-    text += &match (property.is_shortest, scripted_steps(property)) {
+    text += &match (property.is_shortest, prefix_steps(property)) {
         (true, 0) => {
             format!("the shortest counterexample within the bounds of its search, {steps} steps:\n")
         }
-        (true, scripted) if scripted < steps => format!(
-            "a counterexample, {steps} steps ({scripted} of the prefix, then as few as possible):\n"
+        (true, of_prefix) if of_prefix < steps => format!(
+            "a counterexample, {steps} steps ({of_prefix} of the prefix, then as few as possible):\n"
         ),
         _ => format!("a counterexample, {steps} steps:\n"),
     };
@@ -639,11 +652,11 @@ pub(crate) fn path_text(property: &PropertyReport) -> String {
 
 /// Returns the last lines of a report: the verdict, the violated properties or missed goals, and
 /// the command that repeats a violation. With `picture`, it adds the commands that draw and explore
-/// it.
+/// it. `scope` completes the words "valid in", and is used only for a valid verdict.
 pub(crate) fn footer(
     verdict: &Verdict,
     properties: &[PropertyReport],
-    valid: &str,
+    scope: &str,
     repeat: &str,
     picture: bool,
 ) -> String {
@@ -653,7 +666,7 @@ pub(crate) fn footer(
     };
     let violated = named(PropertyResult::Violated);
     match verdict {
-        Verdict::Valid => format!("verdict: valid in {valid}"),
+        Verdict::Valid => format!("verdict: valid in {scope}"),
         Verdict::Unknown(reason) => format!("verdict: unknown: {reason}"),
         Verdict::Invalid if violated.is_empty() => {
             let missed = named(PropertyResult::NotReached);

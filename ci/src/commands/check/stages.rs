@@ -1,8 +1,17 @@
-//! Runs the stages of a check in order, until one settles the verdict.
+//! Runs the stages of `tribunal check` in order, until one settles the verdict.
 //!
-//! A *seed* stands for one random simulation, and *fails* if it violates a property. A *written*
-//! search is one that the system predefines. *Generated* searches get ever wider bounds from the
-//! check itself, and a `Generation` runs them.
+//! The flags decide which of these stages a check has:
+//!
+//! 1. `FirstSeeds`: a few random simulations of larger clusters, each called a *seed*. They come
+//!    first because they find most bugs within a second.
+//! 2. `Written`: the searches that the system predefines, each called a `Profile`.
+//! 3. `Generated`: searches with ever wider bounds, until a budget of states is spent.
+//! 4. `LastSeeds`: the bulk of the simulations.
+//! 5. `Goals`: requires that the goals were reached, if stage 2 has not done that.
+//! 6. `MoreSeeds` and `MoreSearches`: more of stages 4 and 3, until the time of `--for` is up.
+//!
+//! A violation ends the check, with one exception. If a first seed *fails* (violates a property),
+//! the searches still get a few seconds, because their counterexample would be shorter.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -30,8 +39,10 @@ const STATES_AFTER_SEED: u64 = 300_000;
 pub struct CheckPlan<'a> {
     pub request: &'a CheckRequest,
     pub system: &'a dyn System,
-    /// The journal of the searches that this shard finished before a restart.
+    /// With `--shard`, the outcomes of finished searches, so that a restart need not repeat them.
     pub journal: Option<&'a SearchJournal>,
+    /// The violations so far, for the watchdog thread. That thread prints them if it has to end the
+    /// check, as when a protocol's handler never returns.
     pub findings: &'a Findings,
     pub began: Instant,
 }
@@ -39,6 +50,7 @@ pub struct CheckPlan<'a> {
 impl<'a> CheckPlan<'a> {
     pub fn run(self) -> anyhow::Result<CheckResults<'a>> {
         let mut results = self.no_results();
+        // The state of the generated searches, from which `MoreSearches` continues.
         let mut generation = None;
         for &stage in &self.request.stages {
             let done = self.run_stage(stage, &mut results, &mut generation);
@@ -55,10 +67,10 @@ impl<'a> CheckPlan<'a> {
     ) -> anyhow::Result<()> {
         let has_failed_seed = results.seeds.failed().is_some();
         match stage {
-            // Even after a failed seed, the first searches run, because they may find a shorter
+            // The first two arms run even after a failed seed, to look for a shorter
             // counterexample.
-            Stage::Written { may_give_up } => self.run_written(may_give_up, results),
-            // Without written searches, a few generated ones look for that shorter counterexample.
+            Stage::Written { may_give_up } => self.run_predefined(may_give_up, results),
+            // Generated searches do that only if there are no predefined ones.
             Stage::Generated if has_failed_seed && results.is_all_generated => {
                 let mut generation = Generation::new(self, &results.report)?;
                 generation.limit_to(STATES_AFTER_SEED);
@@ -68,19 +80,23 @@ impl<'a> CheckPlan<'a> {
             _ if !results.is_open() => Ok(()),
 
             Stage::FirstSeeds(count) => results.seeds.run_first(count),
+            // `run_usual` runs generated searches until their budget of states is spent.
             Stage::Generated => {
                 let generation = generation.insert(Generation::new(self, &results.report)?);
                 generation.run_usual(results)
             }
             Stage::LastSeeds(count) => results.seeds.run_last(count),
+            // `are_all_due` is false if the user's bounds may make some goals unreachable.
             Stage::Goals { are_all_due } => {
                 results.require_goals(are_all_due);
                 Ok(())
             }
+            // Both `until`s are the time of `--for`. All seeds together get half of it, and further
+            // searches the rest.
             Stage::MoreSeeds { until } => {
-                let left = until.saturating_sub(self.began.elapsed());
-                // Seeds get half of the time of `--for`, and further searches the rest.
-                results.seeds.run_until(until / 2, left)
+                let time_for_all_seeds = until / 2;
+                let time_left = until.saturating_sub(self.began.elapsed());
+                results.seeds.run_until(time_for_all_seeds, time_left)
             }
             Stage::MoreSearches { until } => {
                 let generation = generation.as_mut().expect("the usual ones come first");
@@ -89,7 +105,7 @@ impl<'a> CheckPlan<'a> {
         }
     }
 
-    /// Returns the empty results from which the stages start.
+    /// Returns the empty results from which the stages start. `CheckResults` explains each field.
     pub fn no_results(self) -> CheckResults<'a> {
         let CheckPlan {
             request, system, ..
@@ -119,12 +135,18 @@ impl<'a> CheckPlan<'a> {
     }
 
     /// Runs the system's predefined searches, and adds their results. With `may_give_up`, a search
-    /// that grows far beyond its usual size (is *overgrown*) is abandoned.
-    fn run_written(self, may_give_up: bool, results: &mut CheckResults<'_>) -> anyhow::Result<()> {
+    /// that grows far beyond its usual size is abandoned.
+    fn run_predefined(
+        self,
+        may_give_up: bool,
+        results: &mut CheckResults<'_>,
+    ) -> anyhow::Result<()> {
         let request = self.request;
         let states_max = match results.seeds.failed() {
             Some(_) => Some(STATES_AFTER_SEED),
-            None => results.seeds.is_interrupted().then_some(0),
+            // The user has pressed Ctrl-C during the seeds, so the searches must end at once.
+            None if results.seeds.is_interrupted() => Some(0),
+            None => None,
         };
         let searched = searches::run(SearchPlan {
             system: self.system,
@@ -143,18 +165,24 @@ impl<'a> CheckPlan<'a> {
         // Drop a failed seed if a search violated the same property, because the search's path is
         // shorter.
         results.seeds.defer_to(&report);
-        // Another shard may reach these goals, so leave them to `merge`.
+        // Another shard may reach the goals that this one missed. So they are no violation here,
+        // and `tribunal merge` decides when it joins the shards.
         if results.is_shard {
             results.missed_goals = report.defer_goals();
         }
+        // Record the searches that visited all their states, for the frontier.
         for complete in searched.complete {
             results.add_complete(complete.search, &complete.reached, complete.judges_all);
         }
 
-        // Later stages may still find a violation that an abandoned or undecided search missed.
+        // A verdict can be unknown for three reasons. A search was abandoned for its size, or it
+        // ended but could not decide a property: later stages may then still find a violation. Or
+        // Ctrl-C, time or memory cut it short, which must end the later stages too.
+        let was_abandoned = searched.has_overgrown;
+        let is_only_undecided = !report.is_cut_short;
         results.goes_on = match report.verdict {
             Verdict::Valid => true,
-            Verdict::Unknown(_) => searched.has_overgrown || !report.is_cut_short,
+            Verdict::Unknown(_) => was_abandoned || is_only_undecided,
             Verdict::Invalid => false,
         };
 
@@ -162,13 +190,14 @@ impl<'a> CheckPlan<'a> {
             |profile: &Profile| report.profiles.iter().any(|it| it.name == profile.name);
         results.not_begun = request.profiles.iter().filter(|it| !has_begun(it)).count();
         results.omissions = searched.omissions;
+        // The command of the search with the violation, or of the whole check if there is none.
         results.repeat = request.command.line(searched.refuting);
         results.report = report;
         Ok(())
     }
 
-    /// Returns the names of the searches that `is_meant` accepts. Returns none with `--property`,
-    /// which overrides the searches' choice of properties.
+    /// Returns the names of the predefined searches that `is_meant` accepts. Returns none with
+    /// `--property`, which overrides the searches' choice of properties.
     fn names_of(self, is_meant: fn(&Profile) -> bool) -> Vec<&'static str> {
         if self.request.options.property.is_some() {
             return Vec::new();

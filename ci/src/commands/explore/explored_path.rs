@@ -1,8 +1,9 @@
 //! The path that a user has chosen in `tribunal explore`, and the data that the page shows for its
 //! last state.
 //!
-//! A path is a list of indices, such as `0.7.3`. Each index picks one of the steps that are
-//! possible in a state.
+//! The page in the browser shows a state of the model, and the steps that are possible in it. The
+//! user picks one after the other. A path is a list of indices, such as `0.7.3`. Each index picks
+//! one of the steps that are possible in a state.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,9 +55,9 @@ struct TakenStep {
     index: usize,
     step: ExploredStep,
     after: Arc<dyn ExploredState>,
-    /// The view of the state after the step, if it was checked when the step was taken. Checking
-    /// can take seconds.
-    view: Option<Arc<StateView>>,
+    /// The results of the properties in the state after the step, if they were checked when the
+    /// step was taken. Checking can take seconds.
+    checked: Option<Arc<StateView>>,
     /// The positions of the nodes that lead after the step.
     leaders: Vec<usize>,
 }
@@ -81,7 +82,7 @@ impl ExploredPath {
         let operations = seed.as_ref().and_then(|seed| seed.operations.as_deref());
         let exploration = system.exploration(&options, operations);
         let exploration = exploration.map_err(check_error)?;
-        let mut walk = ExploredPath {
+        let mut path = ExploredPath {
             given: model.bounds.given_limits(),
             system,
             exploration,
@@ -92,9 +93,9 @@ impl ExploredPath {
             prefix: Vec::new(),
             steps: Vec::new(),
         };
-        walk.follow(&walk.exploration.prefix.clone())?;
-        walk.prefix = walk.indices();
-        Ok(walk)
+        path.follow(&path.exploration.prefix.clone())?;
+        path.prefix = path.indices();
+        Ok(path)
     }
 
     fn indices(&self) -> Vec<usize> {
@@ -111,8 +112,9 @@ impl ExploredPath {
         Arc::clone(last.map_or(&self.exploration.start, |it| &it.after))
     }
 
-    fn end_view(&self) -> Arc<StateView> {
-        let known = self.steps.last().and_then(|it| it.view.clone());
+    /// Returns the messages in flight and the results of the properties, at the end of the path.
+    fn check_end(&self) -> Arc<StateView> {
+        let known = self.steps.last().and_then(|it| it.checked.clone());
         known.unwrap_or_else(|| Arc::new(self.end().describe()))
     }
 
@@ -136,24 +138,25 @@ impl ExploredPath {
         Ok(())
     }
 
-    /// Appends a step, and records the violations in the state after it. A property about paths
-    /// thus stays violated, even if later states satisfy it.
+    /// Appends a step, and records in it the violations in the state after it. The path thus keeps
+    /// a violation, even if later states satisfy the property again.
     fn push(&mut self, index: usize, mut step: ExploredStep, after: Arc<dyn ExploredState>) {
         // `describe` checks the properties, which takes a search for those about liveness.
         // `undecided` lists those that ran out of time.
-        let view = (!self.was_undecided).then(|| Arc::new(after.describe()));
-        if let Some(view) = &view {
-            self.was_undecided = !view.undecided.is_empty();
-            step.broken = view.broken.clone();
+        let checked = (!self.was_undecided).then(|| Arc::new(after.describe()));
+        if let Some(checked) = &checked {
+            self.was_undecided = !checked.undecided.is_empty();
+            step.broken = checked.broken.clone();
         }
 
+        // A *card* is the box in which the page shows one node, with its role, fields and log.
         let cards = after.cards();
         let leaders = (0..cards.len()).filter(|node| cards[*node].is_leader);
         self.steps.push(TakenStep {
             index,
             step,
             after,
-            view,
+            checked,
             leaders: leaders.collect(),
         });
     }
@@ -197,10 +200,11 @@ impl ExploredPath {
     fn events_left(&self, limit: Limit) -> Option<u8> {
         let most = self.options.bounds.get(limit);
         let is_simulated = self.seed.is_some() && most > 0;
-        // A limit that a flag has set always applies. Any other applies unless its event is in
-        // `UNLIMITED`, or the path comes from a simulation that allowed the event: the bounds of
-        // such a path are only defaults for searches.
-        let applies = self.given.contains(&limit) || !UNLIMITED.contains(&limit) && !is_simulated;
+        // Two kinds of event are free: those that every system must tolerate, and those that the
+        // path's simulation allowed. A simulation has no limits, so `most` is then only a default
+        // for searches. But a limit that the user has set with a flag always applies.
+        let is_free = UNLIMITED.contains(&limit) || is_simulated;
+        let applies = self.given.contains(&limit) || !is_free;
         applies.then(|| most.saturating_sub(self.events_spent(limit)))
     }
 
@@ -239,6 +243,8 @@ impl ExploredPath {
             return seed.simulate.clone();
         }
         let needed = |limit| match (limit, self.options.bounds.get(limit)) {
+            // Messages in flight are not used up like events, so the path needs their peak. A bound
+            // of 0 means no limit on them, and must stay 0.
             (Limit::InFlight, 1..) => self
                 .counted_steps()
                 .map(|it| it.in_flight)
@@ -280,7 +286,7 @@ impl ExploredPath {
             .all_steps()
             .into_iter()
             .flat_map(|it| it.broken.clone());
-        of_steps.chain(self.end_view().broken.clone())
+        of_steps.chain(self.check_end().broken.clone())
     }
 
     /// Returns the path as a JSON document that `replay` and `explore` can read.
@@ -294,6 +300,7 @@ impl ExploredPath {
             "heading": format!("A path of {} steps {result}", self.steps.len()),
             "system": self.model.system,
             "bug": self.model.bug,
+            // The value of `--host`, which says whether disk writes are instant.
             "host": self.model.host.name(),
             "from": self.start_name(),
             "bounds": object(self.options.bounds.named(self.system.settings())),
@@ -319,12 +326,15 @@ impl ExploredPath {
                 None => next.push((index, step)),
             }
         }
-        let is_cluster = self.exploration.script.is_some();
-        let is_known = |it: &Limit| is_cluster && self.system.lacks(*it).is_none();
-        let planned = [Limit::Operations, Limit::Reads].into_iter();
+
         // The page suggests raising the limits in `exhausted` to get more steps. Always suggest
         // more writes and reads, if the system has them.
-        exhausted.extend(planned.filter(is_known).map(Limit::name));
+        let is_cluster = self.exploration.script.is_some();
+        let can_happen = |it: &Limit| is_cluster && self.system.lacks(*it).is_none();
+        let requests = [Limit::Operations, Limit::Reads].into_iter();
+        exhausted.extend(requests.filter(can_happen).map(Limit::name));
+
+        // The page also gets the state before the last step, to show what changed.
         let before = self.steps.iter().rev().nth(1);
         let before = before.map_or(&self.exploration.start, |it| &it.after);
         let explore = format!("{} --path={}", self.command(), self.path());
@@ -340,7 +350,7 @@ impl ExploredPath {
             "nodes": end.nodes(),
             "cards_before": before.cards(),
             "cards": end.cards(),
-            "state": *self.end_view(),
+            "state": *self.check_end(),
             "next": next,
             "exhausted": exhausted,
             "commands": { "explore": explore, "replay": has_server.then_some(replay), "check": self.check_command() },

@@ -1,7 +1,14 @@
-//! Continues a path that `check`, `simulate` or `explore` has saved.
+//! Opens a path that `check`, `simulate` or `explore` has saved, so that the user can step on from
+//! it with `tribunal explore FILE`.
 //!
-//! A saved path has its steps in words, and usually a *script*: the same steps as inputs for real
-//! processes, with the bounds. A `walk` is a path that has been rebuilt for the explorer.
+//! The file has the path's steps only in words. To continue the path, `open` must:
+//!
+//! 1. choose the path, since a file has one for each violated property;
+//! 2. rebuild the model in which it was found, with the same bug and bounds;
+//! 3. take the steps with these words again, and see that the violation still shows.
+//!
+//! A saved path usually also has a *script*: the same steps as inputs for real processes. The
+//! script is needed here only because it holds the bounds and the number of steps.
 
 use std::path::Path;
 
@@ -29,102 +36,143 @@ pub struct SimulatedSeed {
     pub explore: String,
     /// A note on the violation, if the simulation found it after the end of the path.
     pub note: Option<String>,
+    /// The requests that clients made in the simulation, if it named a workload.
     pub operations: Option<Vec<WorkloadOp>>,
 }
 
-/// Rebuilds the model in which a saved path was found, and follows the path to its end.
+/// Rebuilds the model in which a saved path was found, and follows the path to its end. Takes the
+/// path that violates `property`, or else the first.
 pub fn open(file: &Path, property: Option<&str>) -> anyhow::Result<ExploredPath> {
     let (saved, _) = path_page::read(file)?;
     let (system, paths) = (tribunal_catalog::model(&saved.system)?, saved.paths(file)?);
-    let mut explore = format!("{} explore {}", program::name(), shell_path(file));
-    explore.extend(property.map(|it| format!(" {}", shell_flag("--property", it))));
+    let mut explore_command = format!("{} explore {}", program::name(), shell_path(file));
+    explore_command.extend(property.map(|it| format!(" {}", shell_flag("--property", it))));
+
     let wanted = property.unwrap_or(&paths[0].name);
-    let property = *lookup::find(
+    let violation = *lookup::find(
         NameKind::Other("violation in the file"),
         wanted,
         &paths,
         |it| &it.name,
     )?;
-    let script = property.script();
+    let script = violation.script();
     // The file has a script, but in a form that this version cannot read.
-    if script.is_none() && property.has_script() {
+    if script.is_none() && violation.has_script() {
         return Err(saved.other_version());
     }
     let mut bounds = match &script {
         Some(script) => script.bounds,
         None => bounds_without_cluster(&saved, &*system),
     };
-    // A simulation's path may end with an entry that stands for a whole phase of healing and
-    // waiting. The script lacks that entry, so its length tells the steps from the phase.
-    let path = &property.path;
-    let scripted = script.map_or(path.len(), |script| script.steps.len());
-    let (steps, phase) = path.split_at(scripted.min(path.len()));
-    let note = phase.first().map(|phase| {
-        let (count, name, why) = (steps.len(), &property.name, &phase.action);
+
+    // After its last step, a simulation heals the cluster and waits for progress. If the violation
+    // came only then, the path ends with an entry for that whole phase. That entry is no step of
+    // the model, and the script lacks it.
+    let entries = &violation.path;
+    let step_count = script.map_or(entries.len(), |script| script.steps.len());
+    let (steps, final_phase) = entries.split_at(step_count.min(entries.len()));
+    let note = final_phase.first().map(|entry| {
+        let (count, name, why) = (steps.len(), &violation.name, &entry.action);
         format!("After step {count} of its path, the simulation healed the cluster and waited. That violated {name}: {why}.")
     });
-    let seed = saved
-        .failing_seed()
-        .map(|FailingSeed { seed, conditions }| {
-            let name = conditions.workload.as_deref();
-            let workload = name
-                .and_then(tribunal_workload::named)
-                .map(|it| it.for_simulator());
-            SimulatedSeed {
-                failing: saved.failing_json().clone(),
-                simulate: saved.repeat.clone(),
-                explore,
-                note,
-                operations: workload.map(|it| it.operations(seed, &bounds)),
-            }
-        });
-    // A simulation has no limits, but a search needs them to end. Use the system's defaults
-    // instead.
+
+    let simulation = simulation_of(&saved, &bounds, explore_command, note);
+    if simulation.is_some() {
+        bounds = with_finite_limits(bounds, &*system);
+    }
+    let is_from_search = simulation.is_none();
+    let mut model = model_of(&saved, &*system, &bounds, is_from_search, paths.len());
+
+    // Accept the rebuilt path if it shows its violation. Some paths cannot be expected to:
+    // `explore` also saves paths without a violation, and the final phase is not repeated here.
+    let expects_violation = violation.why.is_some() && final_phase.is_empty();
+    let shows_violation =
+        |path: &ExploredPath| path.violations().any(|it| it.property == violation.name);
+    let rebuilt = follow(&model, simulation.as_ref(), steps)?;
+    if let Some(path) = rebuilt.filter(|it| shows_violation(it) || !expects_violation) {
+        return Ok(path);
+    }
+
+    // Try again with only this property, as with `--property`. That helps in three cases:
+    //
+    // - The property is checked only on request.
+    // - Another violation in the same step hides it.
+    // - The path comes from a search of only this property. Such a search can merge more steps, so
+    //   its path does not fit a model with all properties.
+    let mut properties = system.properties().into_iter();
+    if properties.any(|it| it.name == violation.name) {
+        model.property = Some(violation.name.clone());
+    }
+    follow(&model, simulation.as_ref(), steps)?.ok_or_else(|| saved.other_version())
+}
+
+/// Returns the simulation that found the saved path, or `None` if no simulation did.
+fn simulation_of(
+    saved: &SavedPaths,
+    bounds: &Bounds,
+    explore_command: String,
+    note: Option<String>,
+) -> Option<SimulatedSeed> {
+    let FailingSeed { seed, conditions } = saved.failing_seed()?;
+    let name = conditions.workload.as_deref();
+    let workload = name
+        .and_then(tribunal_workload::named)
+        .map(|it| it.for_simulator());
+    Some(SimulatedSeed {
+        failing: saved.failing_json().clone(),
+        simulate: saved.repeat.clone(),
+        explore: explore_command,
+        note,
+        operations: workload.map(|it| it.operations(seed, bounds)),
+    })
+}
+
+/// Replaces the unlimited bounds of a simulation with the system's defaults. The user can start a
+/// search from the path, and a search needs limits to end.
+fn with_finite_limits(mut bounds: Bounds, system: &dyn System) -> Bounds {
+    const UNLIMITED: u8 = u8::MAX;
+
     for limit in Limit::ALL {
-        if seed.is_some() && bounds.get(limit) == u8::MAX {
-            // Halts and damaged disks stay off unless the system allows them by default. Any other
-            // event is allowed at least once.
-            let may_stay_off = matches!(limit, Limit::Halts | Limit::Damages);
-            let usual = system.default_bounds().get(limit);
-            bounds = bounds.with(limit, usual.max((!may_stay_off).into()));
+        if bounds.get(limit) == UNLIMITED {
+            // Nodes that stop for good and damaged disks stay off, unless the system allows them by
+            // default. Any other event is allowed at least once.
+            let least = match limit {
+                Limit::Halts | Limit::Damages => 0,
+                _ => 1,
+            };
+            bounds = bounds.with(limit, system.default_bounds().get(limit).max(least));
         }
     }
-    // The fields `from` and `host` describe the last search of a check, so they do not apply to a
-    // seed.
-    let is_searched = seed.is_none();
-    let from = saved.from.as_deref();
-    // With several paths, `from` need not be the prefix of this one.
-    let from = from.filter(|_| is_searched && paths.len() == 1);
-    let host = saved.host.as_deref().filter(|_| is_searched);
-    let mut model = ModelChoice {
+    bounds
+}
+
+/// Returns the model in which the saved path was found. `path_count` is the number of paths in the
+/// file.
+fn model_of(
+    saved: &SavedPaths,
+    system: &dyn System,
+    bounds: &Bounds,
+    is_from_search: bool,
+    path_count: usize,
+) -> ModelChoice {
+    // The file's prefix (`from`) and its kind of disk writes (`host`) describe the last search of a
+    // check. So they do not apply to a simulation, and with several paths the prefix may be that of
+    // another path.
+    let prefix = saved.from.as_deref();
+    let prefix = prefix.filter(|_| is_from_search && path_count == 1);
+    let disk_writes = saved.host.as_deref().filter(|_| is_from_search);
+    ModelChoice {
         bug: saved.bug.clone(),
-        bounds: BoundArgs::of(&*system, &bounds),
-        from: Some(from.unwrap_or(START).to_owned()),
+        bounds: BoundArgs::of(system, bounds),
+        // The saved steps include the prefix. The model still needs its name, because the steps of
+        // a prefix do not count against the bounds.
+        from: Some(prefix.unwrap_or(START).to_owned()),
         // A simulation always takes disk writes as separate steps, which is `Staged`.
-        host: host
+        host: disk_writes
             .and_then(Granularity::named)
             .unwrap_or(Granularity::Staged),
         ..ModelChoice::of(&saved.system)
-    };
-
-    let walk = follow(&model, seed.as_ref(), steps)?;
-    let is_shown = |walk: &ExploredPath| walk.violations().any(|it| it.property == property.name);
-    // Accept the path if it shows its violation, or if it cannot be expected to: it has none (`why`
-    // is empty), or the violation came only in the final phase.
-    if let Some(walk) =
-        walk.filter(|it| is_shown(it) || property.why.is_none() || !phase.is_empty())
-    {
-        return Ok(walk);
     }
-
-    // Try again with only this property. It may be checked only on request, or another violation in
-    // the same step may hide it. Or the search used more reductions, because it checked no other
-    // property.
-    let mut properties = system.properties().into_iter();
-    if properties.any(|it| it.name == property.name) {
-        model.property = Some(property.name.clone());
-    }
-    follow(&model, seed.as_ref(), steps)?.ok_or_else(|| saved.other_version())
 }
 
 /// Takes `steps` from the initial state of the model. Returns `None` if the model cannot take them.
@@ -133,21 +181,23 @@ fn follow(
     seed: Option<&SimulatedSeed>,
     steps: &[PathStep],
 ) -> anyhow::Result<Option<ExploredPath>> {
-    // With reductions, some disk writes take no step of their own. A search may have run without
-    // reductions, and a simulation always does.
+    // *Reductions* merge steps, so that some disk writes take no step of their own. The steps fit
+    // only a model with the same reductions. A simulation has none, and a search may have either.
     let choices = match seed {
         Some(_) => &[Reductions::NONE][..],
         None => &[Reductions::ALL, Reductions::NONE],
     };
     for reductions in choices {
-        let mut walk = ExploredPath::with(model.clone(), seed.cloned(), *reductions)?;
-        // `given` lists the limits that the user set with flags. These bounds come from the file
-        // instead, so they must not restrict the user's steps.
-        walk.given.clear();
-        // Drop the model's prefix: the saved steps begin at the initial state.
-        walk.go_to("")?;
-        if walk.follow(steps).is_ok() {
-            return Ok(Some(walk));
+        let mut path = ExploredPath::with(model.clone(), seed.cloned(), *reductions)?;
+        // `given` lists the limits that the user has set with flags, and the explorer offers no
+        // steps beyond them. These bounds were only passed like flags. The user has not asked for
+        // them, and must be free to go on with another crash or timeout.
+        path.given.clear();
+        // A new path ends after the prefix. Go back to the initial state, where the saved steps
+        // begin.
+        path.go_to("")?;
+        if path.follow(steps).is_ok() {
+            return Ok(Some(path));
         }
     }
     Ok(None)

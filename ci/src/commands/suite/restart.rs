@@ -1,6 +1,12 @@
-//! The result file that a suite writes for `merge`. It is written after each entry, so that a shard
-//! (or part) which loses its host can continue with the next entry. A shard that finished runs all
-//! its entries again, because that is how a fix is tested.
+//! The result file of a suite, or of one *part* (a shard) of it. `tribunal merge` joins such files.
+//!
+//! A CI scheduler starts a part again when its host is lost. So the file is written after each
+//! *entry* (one command of the suite), and a new start *takes over* the results so far instead of
+//! running those entries again. A part that had finished runs all its entries again, because that
+//! is how a fix is tested.
+//!
+//! An entry has two results. Its `verdict` is that of its command. Its `conclusion()` says whether
+//! that verdict was the expected one: valid if the entry passed, and invalid if it failed.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -21,6 +27,7 @@ pub struct SuitePart {
     result: ShardResult,
     folder: PathBuf,
     began: Instant,
+    /// The time that earlier starts have spent.
     seconds_before: f64,
     is_interrupted: bool,
     /// The results from before a restart, which are kept and not run again.
@@ -31,7 +38,7 @@ pub struct SuitePart {
 /// again instead.
 #[derive(Serialize, Deserialize)]
 struct DecidedEntry {
-    /// The entry's position in the shard. The name would not do, since two files can have entries
+    /// The entry's position in the part. The name would not do, since two files can have entries
     /// of the same name.
     place: usize,
     verdict: Conclusion,
@@ -48,7 +55,7 @@ struct DecidedEntry {
 }
 
 impl SuitePart {
-    /// Begins the shard with these `entries`, and takes over its earlier results if it is being
+    /// Begins the part with these `entries`, and takes over its earlier results if it is being
     /// restarted.
     pub fn begin(
         empty: ShardResult,
@@ -73,14 +80,15 @@ impl SuitePart {
         Ok(part)
     }
 
-    fn go_on_from(&mut self, earlier: ShardResult, entries: &[SuiteEntry], needs_figures: bool) {
+    /// Resumes from the file of an earlier start.
+    fn go_on_from(&mut self, earlier: ShardResult, entries: &[SuiteEntry], saves_baseline: bool) {
         let decided: Vec<DecidedEntry> = earlier.read_progress().unwrap_or_default();
         for (place, entry) in entries.iter().enumerate() {
             // The file has only verdicts, and no measurements. So run an entry again if a new
             // baseline needs its measurements, or if it measures how often and how fast its seeds
             // find a bug.
             if let Some(known) = decided.iter().find(|it| it.place == place)
-                && !needs_figures
+                && !saves_baseline
                 && !entry.every_seed
             {
                 self.taken_over.push(known.to_result(entry));
@@ -98,12 +106,12 @@ impl SuitePart {
             );
         }
 
+        // An earlier failure may not show again, and must not get lost. So the file keeps it in a
+        // separate list, unless it was taken over and so is among the results anyway.
         let is_taken_over = |name: &str| {
             let mut same = self.taken_over.iter().filter(|it| it.name == name);
             same.any(|it| it.conclusion() == Conclusion::Invalid)
         };
-        // The closure selects the violations that this start reports as its own. The others are
-        // kept as earlier violations.
         self.result
             .keep_violations_of(earlier, |row| is_taken_over(&row.name));
         if let Some(note) = self.result.describe_earlier_violations(&self.folder) {
@@ -111,9 +119,9 @@ impl SuitePart {
         }
     }
 
-    pub fn save_so_far(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
-        self.result.progress = json!(Vec::from_iter(items.iter().filter_map(DecidedEntry::of)));
-        self.save(items)
+    pub fn save_so_far(&mut self, results: &[EntryResult]) -> anyhow::Result<()> {
+        self.result.progress = json!(Vec::from_iter(results.iter().filter_map(DecidedEntry::of)));
+        self.save(results)
     }
 
     /// Records that a signal has stopped the entries.
@@ -122,19 +130,19 @@ impl SuitePart {
     }
 
     /// Saves all results. The progress for a restart is kept only after an interrupt.
-    pub fn finish(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
-        // Even after an interrupt, every entry has a row: those that did not run are unknown.
+    pub fn finish(&mut self, results: &[EntryResult]) -> anyhow::Result<()> {
+        // Even after an interrupt, every entry has a result: those that did not run are unknown.
         self.result.is_complete = true;
         if !self.is_interrupted {
             self.result.progress = serde_json::Value::Null;
         }
-        self.save(items)
+        self.save(results)
     }
 
-    fn save(&mut self, items: &[EntryResult]) -> anyhow::Result<()> {
+    fn save(&mut self, results: &[EntryResult]) -> anyhow::Result<()> {
         let mut summary = Summary::default();
-        for item in items {
-            summary.add_group(item.to_group());
+        for result in results {
+            summary.add_group(result.to_group());
         }
 
         self.result.seconds = self.seconds_before + self.began.elapsed().as_secs_f64();

@@ -1,14 +1,16 @@
-//! Explains a violation in a long log with equal times from only its broken keys, which are those
-//! with no valid order.
+//! A shortcut for `verify` on a long, invalid log with equal times: checks only the *broken keys*
+//! again, which are those whose operations have no valid order.
 //!
-//! Where times are equal, `verify` first checks the log in a *guessed* order. A counterexample
-//! should rest only on the order that the times *prove*. A log may also be ambiguous, for example
-//! about the meaning of nil, and `verify` tries each answer to such a *question*. Each of these
-//! steps *reads* the log again.
+//! Such a log would otherwise be loaded again several times, and each time takes as long as its
+//! check:
 //!
-//! Each further reading of a long log takes as long as its check. But keys that are invalid by
-//! themselves make the whole log invalid. So it is enough to read those keys again: for the
-//! counterexample, and for each question whose answers all leave them invalid.
+//! - Where times are equal, the log was first loaded in a *guessed* order. A counterexample should
+//!   rest only on the order that the times *prove*.
+//! - The log may raise *questions*, for example about the meaning of nil, and `verify` tries each
+//!   answer.
+//!
+//! But keys that are invalid by themselves make the whole log invalid. So those keys are enough for
+//! the counterexample, and for each question whose answers all leave them invalid.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +26,7 @@ use super::notice::EarlyNotice;
 use super::reading::Reading;
 use super::understood;
 
-/// The number of calls up to which a whole log is read again, which takes under a second. It also
+/// The number of calls up to which a whole log is loaded again, which takes under a second. It also
 /// limits the calls on the extracted keys.
 const CALLS_MAX: usize = 100_000;
 
@@ -42,7 +44,7 @@ pub fn explain(
         return Ok(None);
     };
     // `about_sessions` is the question whether several threads share a client's name. Its answer
-    // changes the proved order, so such a log is read as a whole.
+    // changes the proved order, so such a log is loaded as a whole.
     let may_have_threads = packed.outline.open_order.about_sessions.is_some();
     if packed.pairs().len() <= CALLS_MAX || may_have_threads {
         return Ok(None);
@@ -61,25 +63,27 @@ pub fn explain(
         return Ok(None);
     }
 
-    // Try the most lenient answers to two questions: a read of nil may have found any value, and a
-    // line that repeats another may be a copy rather than a call. If the keys are still invalid,
-    // neither question can change the verdict.
-    let lenient = Reading {
+    // Try the most lenient answers to two questions, in one check. A read of nil may have found any
+    // value, and a line that repeats another may be a copy rather than a call. If the keys are
+    // still invalid, neither question can change the verdict. If that check cannot be made, both
+    // stay open.
+    let lenient_flags = Reading {
         nil: reading.nil.or(Some(Nil::Unknown)),
         ..reading.clone()
     };
     let history = &mut proved.case.history;
-    if let Some(rest) = history.with_optional_repeats()
-        && check_part(rest, &lenient)?.verdict() == Invalid
+    if let Some(lenient_history) = history.with_optional_repeats()
+        && check_part(lenient_history, &lenient_flags)?.verdict() == Invalid
     {
-        // These two lines withdraw the questions about nil and about repeated lines.
+        // Withdraw both questions. `says_nothing` marks a file whose reads of nil are unambiguous.
         history.says_nothing = true;
         history.settle_repeated_lines();
     }
 
     let other_keys = judged.broken.len() - keys.len();
-    // A few keys may leave a doubt about initial values that the whole log does not. Record that,
-    // so that the user is not asked.
+    // A few keys may suggest an initial value that the whole log rules out. They may seem to begin
+    // at 0, say, while a read of another key found nil. So let the whole log decide if there is a
+    // question.
     let is_initial_known = match guessed.case.judge {
         Judge::History(checker) => initial_values::ask_for_values(&guessed.case, checker).is_none(),
         _ => false,

@@ -1,8 +1,22 @@
-//! The loop that tries every way to read an ambiguous history.
+//! The loop in which `verify` tries every way to read an ambiguous history.
 //!
-//! Where a file does not say what something means, it raises a question. Each answer makes a
-//! *candidate*: a reading that is checked like the first, and may raise further questions. The
-//! candidates form a tree, which [`resolution`](super::resolution) turns into one result.
+//! Where a file does not say what something means, it raises a *question*. Its *answers* are flags,
+//! and the first is the *usual* one, which applies without any flag. A `Reading` is the user's
+//! flags plus some answers. Each reading to try is a *candidate*. It is checked like the first, and
+//! may raise further questions, so the candidates form a tree.
+//!
+//! Say that the user's own reading raises two questions: about nil, and about the initial values.
+//! Four candidates then cover all combinations, each once:
+//!
+//! ```text
+//! 0  the user's flags                       raises both questions
+//! 1  ├── --nil initial --initial 0          the other answer to the last question
+//! 2  └── --nil unknown                      the other answer to the first; raises the last again
+//! 3      └── --nil unknown --initial 0
+//! ```
+//!
+//! Candidate 1 spells out the usual answer `--nil initial`, so that it does not raise the first
+//! question again. [`resolution`](super::resolution) turns the tree into one result.
 
 use std::time::{Duration, Instant};
 
@@ -20,13 +34,17 @@ use super::{questions, registers, ties};
 
 /// The maximum number of readings that are tried.
 const READINGS_MAX: usize = 500;
-/// The maximum number of questions that one reading answers.
+/// The maximum `depth` of a candidate.
 const ANSWERS_MAX: usize = 12;
 
-/// The limit on combined answers when the latest makes outcomes unknown. Unknown outcomes excuse
-/// much, and can make a search very long, so such readings also get less time.
+/// An answer *casts doubt* if it makes the outcomes of some operations unknown, as in `--outcome
+/// timeout=info`. Unknown outcomes excuse much, and can make the checker's search very long. So a
+/// candidate whose own answer casts doubt has a lower maximum `depth`, and less time.
 const DOUBTS_MAX: usize = 4;
 const DOUBT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time of all candidates after which even fewer answers than `ANSWERS_SHOWN` are enough.
+const SLOW_TIME: Duration = Duration::from_secs(10);
 
 /// The number of answers that are enough to show, once the verdict is known to depend on a
 /// question.
@@ -43,11 +61,12 @@ pub struct Budget {
 /// One reading of a history, and the result of checking it.
 pub struct Candidate {
     /// The position of the candidate that raised the question, and the position of that question
-    /// among its questions.
+    /// among its questions. `None` for the user's own reading.
     pub origin: Option<(usize, usize)>,
+    /// The candidate's answer to that question.
     pub answer: Answer,
     pub reading: Reading,
-    /// The number of questions that the candidate answers.
+    /// A rough count of the answers in `reading`, to limit the depth of the tree.
     depth: usize,
     pub finding: Finding,
 }
@@ -68,9 +87,9 @@ pub struct Summary {
     pub verdict: Conclusion,
     /// The reason for an unknown verdict.
     pub reason: Option<String>,
-    /// A measure of how far into the history the violation lies. It is minus the number of events
-    /// after the first that no order explains. Of several invalid candidates, the one with the
-    /// highest reach is reported.
+    /// A measure of how far into the history the violation lies: 0 at its end, and -100 if 100
+    /// events follow. A wrong reading tends to fail early. So if all candidates are invalid, the
+    /// one with the highest reach is reported.
     pub reach: Option<i64>,
     /// The questions whose answers may change the verdict.
     pub questions: Vec<Question>,
@@ -214,6 +233,8 @@ impl<'a> Candidates<'a> {
     ) -> anyhow::Result<Finding> {
         let case = match loaded {
             Ok(case) => case,
+            // The error may be `Unclear`: a question without whose answer the file cannot be
+            // loaded.
             Err(error) => return error.downcast().map(Finding::Asks),
         };
 
@@ -232,14 +253,14 @@ impl<'a> Candidates<'a> {
     /// tried, and one of them changed the verdict.
     fn is_needless(&self, candidate: &Candidate) -> bool {
         let asker = candidate.origin.map(|(position, _)| &self.all[position]);
+        // The candidate that raised the question has the verdict of the usual answer.
         let Some(Finding::Checked(usual)) = asker.map(|it| &it.finding) else {
             return false;
         };
 
         let earlier = || self.all.iter().filter(|it| it.origin == candidate.origin);
         let differs = |it: &Candidate| matches!(&it.finding, Finding::Checked(it) if it.verdict != usual.verdict);
-        // Once the candidates have taken this long in total, fewer answers are enough.
-        let is_slow = self.budget.begun.elapsed() > DOUBT_TIMEOUT;
+        let is_slow = self.budget.begun.elapsed() > SLOW_TIME;
         (earlier().count() >= ANSWERS_SHOWN || is_slow) && earlier().any(differs)
     }
 }
@@ -252,8 +273,8 @@ impl Candidate {
             origin: Some((position, question)),
             answer: answer.clone(),
             reading: self.reading.with(earlier).with(answer),
-            // An answer to a checked candidate comes with the usual answers to its earlier
-            // questions, and counts double.
+            // Count one for `answer`. After a verdict, count one more for all the usual answers in
+            // `earlier`.
             depth: self.depth + 1 + usize::from(self.has_verdict()),
             finding: Finding::Skipped,
         };
@@ -270,15 +291,16 @@ impl Candidate {
                     .map(|it| successor(0, &Answer::default(), it))
                     .collect()
             }
-            // Combine each answer with the usual (first) answers to the earlier questions. Its
-            // candidate raises the later questions again.
+            // As in the tree at the top of this file: each answer comes with the usual answers to
+            // the earlier questions, and its candidate raises only the later questions again.
             Finding::Checked(Summary { questions, .. }) => {
                 let mut successors = Vec::new();
                 // Begin with the last question, whose candidates raise no later ones.
                 for (number, question) in questions.iter().enumerate().rev() {
                     let usual = questions[..number].iter().flat_map(|it| it.answers.first());
                     let earlier = usual.fold(Answer::default(), Answer::and);
-                    // Skip the usual answer, and any that was already given and changed nothing.
+                    // Skip the usual answer, which this candidate has covered. Also skip an answer
+                    // whose flags this reading already has, since it evidently changed nothing.
                     let others = question.answers.iter().skip(1);
                     let others = others.filter(|it| !self.reading.has_words(it));
                     successors.extend(others.map(|it| successor(number, &earlier, it)));
@@ -294,7 +316,7 @@ impl Candidate {
     }
 }
 
-/// Returns the limit that stopped a reader, if that is the error.
+/// Returns the limit on time or memory that stopped the parsing of a file, if that is the error.
 pub fn reading_limit(error: &anyhow::Error) -> Option<LimitReached> {
     match error.downcast_ref() {
         Some(HistoryError::Ended { ended, .. }) => Some(*ended),

@@ -1,5 +1,9 @@
 //! Builds the final report for the one reading (interpretation) of a history that `verify` reports:
 //! its diagnosis, its HTML page, and the comparison with its run.
+//!
+//! The checker has already given the verdict and a counterexample. The *diagnosis* names the
+//! anomaly in it, such as a stale read, in one sentence. If the history is the folder of a run, the
+//! report also shows the verdict that the run itself recorded.
 
 use tribunal_checker::ClientNames;
 use tribunal_checker::checkers::CheckerReport;
@@ -63,6 +67,7 @@ struct Explainer<'a> {
     judged: &'a CheckerReport,
     reading: &'a Reading,
     saved: &'a SavedReport,
+    /// True if some calls have equal times, and the order of their events is only a guess.
     is_order_guessed: bool,
 }
 
@@ -73,9 +78,11 @@ impl Explainer<'_> {
             // A valid verdict gets a caveat if few operations took effect.
             report.few_effects = few_effects::describe(case, judged);
         }
+        // The counterexample, as JSON and as text.
         (report.witness, report.shown) = judged.witness.clone().unzip();
         (report.others, report.broken_keys) = (judged.others.clone(), judged.broken.clone());
 
+        // The events around the violation. There are none without a violation.
         let Some(excerpt) = case.excerpt(judged, &self.reading.limits()) else {
             return;
         };
@@ -97,11 +104,13 @@ impl Explainer<'_> {
 
     fn diagnose(&self, excerpt: &Excerpt<'_>) -> Option<Diagnosis> {
         let nil = self.reading.nil;
+        // `scope` says which part of the history the diagnosis gets, if not all of it.
         let context = |scope| diagnosis::Context {
             names: ClientNames::of(&self.case.history).without_events(),
             nil,
             roles: self.saved.roles(),
-            // Do not assume that the last reads came after the system had settled.
+            // A history does not say whether the system had settled before its last reads. Those
+            // may be merely stale, so they must not be taken for the final state.
             ends_at_rest: false,
             scope,
         };
@@ -117,6 +126,8 @@ impl Explainer<'_> {
         let mut found = diagnosis::diagnose(&excerpt.history, self.judged, context)?;
         let folder = self.case.subject.file();
         found.headline.text = recorded::full_sentence(folder, found.headline.text);
+        // If there are only stale reads, also name the strongest consistency model that still
+        // holds.
         weaker_model::add_strongest(&mut found.anomalies, excerpt, nil, &self.reading.limits());
         Some(found)
     }
@@ -130,8 +141,12 @@ fn compare_with_run(
     reading: &Reading,
 ) -> FileReport {
     let report = recorded::add_durability(report, &case.history, saved, reading);
-    // The empty text would describe a violation that has no sentence of its own.
-    let mut report = recorded::compare_with_run(report, "", reading);
+    // The text stands in for the sentence about a violation, if the report has none. A built-in
+    // checker has nothing to offer in its place.
+    let fallback_sentence = "";
+    let mut report = recorded::compare_with_run(report, fallback_sentence, reading);
+    // A run records a cas that found another value as `ok` with `false`, so the flag has no effect
+    // on it.
     if report.recorded.is_some() && reading.failed_cas.is_some() {
         report.warn(
             "--failed-cas changes only the cas that ended with an error; the run has recorded the others as answers",
@@ -160,6 +175,7 @@ fn next_command(
         return Some(reading.to_command(files) + page);
     }
 
+    // `limited` says that the checker gave up.
     let judged = judged.filter(|it| it.limited && it.operations > 0)?;
     if reading.engine.is_none() {
         return Some(reading.with_higher_limits(files, judged.ran_out));

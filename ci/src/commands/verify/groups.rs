@@ -1,12 +1,17 @@
-//! Finds the files that form one history, such as one file for each client.
+//! Finds out which of the files that were passed to `verify` form one history, such as one file for
+//! each client. A quick *survey* of each file gives each pair a `Kinship`, from the closest down:
 //!
-//! | the files | are checked |
-//! |---|---|
-//! | have different clients that use the same keys at the same time | as one history |
-//! | overlap in time, but name no clients, or have the same clients | both ways; asks if they differ |
-//! | follow each other | as one history if that is valid and they are not; else asks if the verdicts differ |
-//! | have the same clients and values, and each counts from its own start | one by one; asks if only their union is valid |
-//! | have no key in common, or are runs of Jepsen with the same clients | one by one |
+//! | kinship | the files | are checked |
+//! |---|---|---|
+//! | `Together` | have different clients that use the same keys at the same time | as one history |
+//! | `Unclear` | overlap in time, but name no clients, or have the same clients | both ways |
+//! | `InTurn` | follow each other | both ways; as one history if only that is valid |
+//! | `Alike` | have the same clients and values, and each counts from its own start | one by one; both ways if one is not valid |
+//! | `Apart` | have no key in common, or are runs of Jepsen with the same clients | one by one |
+//!
+//! If the two ways give different verdicts, the result is unknown, and the user must choose with
+//! `--files`. For `Alike`, that happens only if the joint verdict is the better one. Verdicts are
+//! ordered from the best to the worst: valid, unknown, invalid.
 //!
 //! The first 2,000 records of each file decide. If another file begins after these records, the
 //! file is read to its end, to see whether the two overlap.
@@ -34,9 +39,7 @@ pub struct FileGroup {
     pub histories: Vec<Vec<PathBuf>>,
     /// All files of the group, in the order in which they are read together.
     joined: Vec<PathBuf>,
-    /// The likelihood that these histories are really one. From the lowest: `Apart` (the last row
-    /// of the module's table), `Alike` (the fourth), `InTurn` (the third), `Unclear` (the second)
-    /// and `Together` (the first).
+    /// The closest kinship between files of different histories. A closer one compares as greater.
     kinship: Kinship,
 }
 
@@ -74,7 +77,6 @@ pub fn group(files: Vec<PathBuf>, are_together: Option<bool>, reading: &Reading)
         let histories = connect(related, |one, other| {
             kinship(one, other) == Kinship::Together
         });
-        // The group's kinship is the closest between files of different histories.
         let mut closest = Kinship::Apart;
         for (number, history) in histories.iter().enumerate() {
             for &earlier in histories[..number].iter().flatten() {
@@ -165,18 +167,19 @@ impl FileGroup {
         }
     }
 
-    /// Makes the violations of a group of several files unknown, because the writes that seem to be
-    /// missing may be in the `unread` file of one more client.
-    pub fn doubt_violations(&self, reports: &mut [FileReport], unread: &Path) {
+    /// Makes the violations of a group of several files unknown, because another file could not be
+    /// parsed. That file may belong to one more client, and hold the writes that seem to be
+    /// missing.
+    pub fn doubt_violations(&self, reports: &mut [FileReport], unreadable: &Path) {
         if self.files().len() < 2 {
             return;
         }
 
-        let unread = unread.display();
+        let unreadable = unreadable.display();
         let is_invalid = |it: &&mut FileReport| it.verdict == Conclusion::Invalid;
         for report in reports.iter_mut().filter(is_invalid) {
             report.make_unknown(format!(
-                "it is invalid without {unread}, which may be a part of it; mend that file, or leave it out"
+                "it is invalid without {unreadable}, which may be a part of it; mend that file, or leave it out"
             ));
         }
     }
@@ -197,11 +200,12 @@ impl FileGroup {
             let invalid = reports.iter_mut().filter(|it| it.verdict == apart);
             invalid.for_each(|it| it.warn(MAY_BE_A_PART));
         }
-        if together.verdict == apart || self.kinship == Kinship::Alike && !is_better {
+        let are_separate_tests = self.kinship == Kinship::Alike && !is_better;
+        if together.verdict == apart || are_separate_tests {
             return;
         }
-        // A later test would not find by chance exactly what an earlier one left, so the files are
-        // one history.
+        // The files follow each other, and are valid only together. A separate test would not find
+        // by chance exactly what an earlier one left, so they are one history.
         if self.kinship == Kinship::InTurn && together.verdict == Conclusion::Valid {
             *reports = vec![together];
             return;

@@ -1,5 +1,6 @@
 //! Infers the specification of a history file that does not name one, and adapts the file's events
-//! to it. Where that is ambiguous, the error is a question for the user.
+//! to it, for `verify`. Where that is ambiguous, the error is a question for the user, whose
+//! answers are flags. A `FilePrompt` has the file and the user's flags, and builds such errors.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -21,6 +22,12 @@ use tribunal_workload::Judge;
 use super::load::FilePrompt;
 
 const MODEL_HINT: &str = "For operations of your own, write a model and pass it with --model";
+
+/// Returns whether the file comes from another tool, and so lacks a header of ours that names a
+/// known workload. `because` is the reason for a guessed workload, so only such a file has it.
+fn is_foreign(history: &History) -> bool {
+    history.because.is_some()
+}
 
 /// Returns a question whose answers are only proposals.
 fn propose(prompt: &FilePrompt, text: &str, answers: Vec<Answer>) -> anyhow::Error {
@@ -72,7 +79,8 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
     let are_sums = !values().any(|it| matches!(it, Value::List(_)));
     let counter = Checker::Order(Spec::Counter);
     // `add` and `read` fit both a set and a counter. The reads of a set return lists, so a file
-    // with final reads and no lists is a counter's.
+    // without lists is a counter's. This shortcut is taken only if the file marks some reads as
+    // final.
     if are_sums && fits(&&counter) && !history.final_reads().is_empty() {
         return Ok(Judge::History(counter));
     }
@@ -96,8 +104,7 @@ pub fn infer_judge(history: &mut History, prompt: &FilePrompt) -> anyhow::Result
 /// Allows repeated deliveries in a Jepsen queue history, as Jepsen's `total-queue` does. A file
 /// with our own header is not from Jepsen.
 pub fn allow_repeats_for_jepsen(judge: Judge, history: &History, format: Format) -> Judge {
-    // `because` says why the workload was guessed, so it is set only for a file without our header.
-    if judge != Judge::History(Checker::Drained) || history.because.is_none() {
+    if judge != Judge::History(Checker::Drained) || !is_foreign(history) {
         return judge;
     }
 
@@ -140,7 +147,7 @@ fn no_spec_error(
     prompt: &FilePrompt,
 ) -> anyhow::Error {
     let unknown: Vec<&String> = functions.iter().filter(|f| !objects::is_known(f)).collect();
-    let first = unknown.first().filter(|_| history.because.is_some());
+    let first = unknown.first().filter(|_| is_foreign(history));
     let (Some(first), Ok(operations)) = (first, history.operations()) else {
         return usage(format!(
             "{}: there is no check for the workload `{}`; choose a specification with --spec (`{} list \
@@ -170,22 +177,40 @@ fn no_spec_error(
     propose(prompt, &question, answers)
 }
 
+/// The signs of what the operations with one name do.
+#[derive(Default)]
+struct Votes {
+    /// The operations that look like reads, less those that do not.
+    for_read: i64,
+    /// True if some argument is a pair, like the `[old, new]` of a cas.
+    has_pairs: bool,
+}
+
 /// Guesses from its arguments whether each operation's name means a read, a write or a cas.
 fn guess_operations(operations: &[Operation]) -> HashMap<&String, &'static str> {
-    let (mut first_name, mut votes) = (HashMap::new(), HashMap::<_, (i64, bool)>::new());
+    let (mut first_name, mut votes_by_name) = (HashMap::new(), HashMap::<_, Votes>::new());
     for op in operations {
-        // A read has no argument, or else repeats the value of an earlier operation of another name.
+        // A read has no argument. Or the log has its result in that place, which some write has had
+        // before: in `store 7` and then `load 7`, `load` is the read.
         let earlier = *first_name.entry((&op.key, &op.argument)).or_insert(&op.f);
         let is_read = op.argument == Value::Null || *earlier != op.f;
-        let (reads, has_pairs) = votes.entry(&op.f).or_default();
-        *reads += if is_read { 1 } else { -1 };
-        *has_pairs |= matches!(&op.argument, Value::List(both) if both.len() == 2);
+        let votes = votes_by_name.entry(&op.f).or_default();
+        votes.for_read += if is_read { 1 } else { -1 };
+        votes.has_pairs |= matches!(&op.argument, Value::List(both) if both.len() == 2);
     }
-    let most_reads = votes.values().fold(0, |most, it| it.0.max(most));
-    let guesses = votes.into_iter().map(|(f, vote)| match vote {
-        (_, true) => (f, "cas"),
-        (reads, _) if reads == most_reads => (f, "read"),
-        _ => (f, "write"),
+
+    // Only the name with the most votes is a read, and none is if all have fewer than 0.
+    let most_for_read = votes_by_name
+        .values()
+        .fold(0, |most, it| it.for_read.max(most));
+    let guesses = votes_by_name.into_iter().map(|(f, votes)| {
+        if votes.has_pairs {
+            (f, "cas")
+        } else if votes.for_read == most_for_read {
+            (f, "read")
+        } else {
+            (f, "write")
+        }
     });
     guesses.collect()
 }
@@ -195,7 +220,7 @@ pub fn ask_about_size(history: &History, prompt: &FilePrompt) -> anyhow::Result<
     let mut invocations = history.client_events().filter(|it| it.kind == Kind::Invoke);
     let is_size =
         |it: &&Event| it.key.is_none() && objects::canonical_name(&["size"], &it.f).is_some();
-    if history.because.is_some()
+    if is_foreign(history)
         && invocations.clone().any(|it| it.key.is_some())
         && let Some(Event { f, .. }) = invocations.find(is_size)
     {
@@ -225,9 +250,8 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
             objects::canonicalize(event, object);
         }
     }
-    // Another tool's file, which has no header, may enqueue or dequeue several elements in one
-    // call.
-    if history.because.is_some() && object.contains(&"dequeue") {
+    // Another tool's file may enqueue or dequeue several elements in one call.
+    if is_foreign(history) && object.contains(&"dequeue") {
         split::split_batches(history).map_err(read_error)?;
     }
     if object.contains(&"increment") {
@@ -241,15 +265,24 @@ pub fn adapt_operations(judge: Judge, history: &mut History) -> anyhow::Result<(
     Ok(())
 }
 
-/// Rewrites an increment or decrement that has an amount as an `add`. A plain increment is by one.
+/// Rewrites an increment or decrement that has an amount as an `add`: `decrement 5` becomes `add
+/// -5`. One without an amount stays as it is.
 fn rewrite_amounts(history: &mut History) {
     // The amount of each client's open call, so that its completion is rewritten too.
     let mut adding = HashMap::new();
     for event in &mut history.events {
-        let sign = i64::from(event.f == "increment") - i64::from(event.f == "decrement");
+        let sign: i64 = match event.f.as_str() {
+            "increment" => 1,
+            "decrement" => -1,
+            _ => 0,
+        };
         match (event.kind, &event.value) {
-            (Kind::Invoke, Value::Int(by)) if sign != 0 => drop(adding.insert(event.process, *by)),
-            (Kind::Invoke, _) => drop(adding.remove(&event.process)),
+            (Kind::Invoke, Value::Int(by)) if sign != 0 => {
+                adding.insert(event.process, *by);
+            }
+            (Kind::Invoke, _) => {
+                adding.remove(&event.process);
+            }
             _ => {}
         }
         if let Some(&by) = adding.get(&event.process) {

@@ -1,5 +1,13 @@
-//! The initial values of keys, for a file that begins in the middle: a store that was already in
-//! use, or a part of a long log. Infers these values for `verify`, and applies `--initial`.
+//! The initial values of keys, for a log that begins in the middle: on a store that was already in
+//! use, or as a part of a longer log.
+//!
+//! Say that such a log begins with a read of key `a` that returns 7. Nobody has written 7, so the
+//! log is invalid if keys begin empty. This module does two things about that for `verify`:
+//!
+//! - `ask_for_values` scans the log for values that were read before anybody wrote them, and
+//!   proposes flags such as `--initial 7`. `verify` tries each, and asks the user if the verdicts
+//!   differ.
+//! - `apply` changes the history according to such a flag.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::str::FromStr;
@@ -63,58 +71,67 @@ impl std::fmt::Display for InitialArg {
 pub const AT_FIRST: &str = "what the keys held at first";
 
 /// Returns a question about the keys' initial values, unless every value that was read had been
-/// written before. `verify` tries each answer, and asks the user only if the verdicts differ.
+/// written before. Its answers are these values of `--initial`, as far as they apply:
+///
+/// 1. the header's value, which the verdict so far has assumed;
+/// 2. the one value that all keys seem to have held, such as `7`;
+/// 3. `0` or `""`, if that may be how the log shows an empty key;
+/// 4. a value for each key, such as `{"a":7,"b":3}`;
+/// 5. `unknown`.
 pub fn ask_for_values(case: &InputFile, checker: Checker) -> Option<Question> {
     let history = &case.history;
-    let mut first = match &case.streamed {
+    let mut scan = match &case.streamed {
         Some(Streamed::Registers(packed)) => InitialScan::of_registers(packed),
         Some(Streamed::Transactions(file, _)) => InitialScan::of_transactions(&file.transactions),
         None => InitialScan::new(history),
     };
     // A counter starts at 0 anyway.
     if checker == Checker::Order(Spec::Counter) {
-        first.held.retain(|_, value| *value != Value::Int(0));
-        first.found_zero = false;
+        scan.held.retain(|_, value| *value != Value::Int(0));
+        scan.found_zero = false;
     }
     // If nobody writes, initial values would explain every read, and nothing would be left to
     // check.
-    if first.written.is_empty() && first.added.is_empty() {
-        first.held.clear();
+    if scan.written.is_empty() && scan.added.is_empty() {
+        scan.held.clear();
     }
-    let may_begin_at_zero = first.found_zero && !first.found_nil;
+
+    // A log shows an empty key in only one way. If some read found nil, that way is not 0.
+    let may_begin_at_zero = scan.found_zero && !scan.found_nil;
     let zero = may_begin_at_zero.then_some(Value::Int(0));
     let zero = zero.or_else(|| zero_of_deleted_keys(case));
-    let was_in_use = !first.held.is_empty() || !first.deleted.is_empty();
+    let was_in_use = !scan.held.is_empty() || !scan.deleted.is_empty();
     if !was_in_use && zero.is_none() {
         return None;
     }
 
-    // The possible answers, beginning with the header's value. `None` means `--initial unknown`.
-    let mut ways = vec![Some(history.header.initial.clone())];
-    let values: BTreeSet<&Value> = first.held.values().collect();
+    // `None` means `--initial unknown`.
+    let mut answers = vec![Some(history.header.initial.clone())];
+    let values: BTreeSet<&Value> = scan.held.values().collect();
     if values.len() == 1 {
-        ways.extend(values.iter().map(|it| Some((*it).clone())));
+        answers.extend(values.iter().map(|it| Some((*it).clone())));
     }
-    if zero.is_some() && !ways.contains(&zero) {
-        ways.push(zero);
+    if zero.is_some() && !answers.contains(&zero) {
+        answers.push(zero);
     }
     if write_op(checker).is_some() && was_in_use {
-        let each = first.held.iter();
+        let each = scan.held.iter();
         let named = each.map(|(key, value)| Some((key.as_ref()?.to_text(), value.clone())));
         let named: Option<BTreeMap<String, Value>> = named.collect();
         // Spell out the value of each key only if the flag stays short.
         let named = named.filter(|named| values.len() > 1 && named.len() <= 4);
-        ways.extend(named.map(|named| Some(Value::Map(named))));
-        ways.push(None);
+        answers.extend(named.map(|named| Some(Value::Map(named))));
+        answers.push(None);
     }
     Some(Question::new(
         AT_FIRST,
-        ways.into_iter().map(Choice::Initial),
+        answers.into_iter().map(Choice::Initial),
     ))
 }
 
-/// Returns the value with which reads may show a deleted key: 0 or `""`, which Go prints for an
-/// unset value.
+/// Returns 0 or `""` if that seems to be how the log shows an empty key, as a Go client does. The
+/// sign is a log with deletes in which no read returns nil. A key that nobody has written is empty
+/// too, so it would begin with the same value.
 fn zero_of_deleted_keys(case: &InputFile) -> Option<Value> {
     let has_read =
         |found: &Value| case.has_answer(|f, value| matches!(f, "read" | "get") && value == found);
@@ -142,16 +159,19 @@ fn write_op(checker: Checker) -> Option<&'static str> {
 /// A scan for the values that were read from each key before any client wrote them.
 #[derive(Default)]
 struct InitialScan {
-    /// The value that each key seems to have held at first.
+    /// The value that each key seems to have held at first. The key is `None` in a history with a
+    /// single object.
     held: BTreeMap<Option<Value>, Value>,
+    /// Each key with each value that a client has begun to write to it.
     written: BTreeSet<(Option<Value>, Value)>,
     added: BTreeMap<Option<Value>, AddedSums>,
     /// The amount that each client is adding.
     adding: BTreeMap<Process, i64>,
     /// The keys whose initial value is gone: they were written, deleted or found empty.
-    is_over: BTreeSet<Option<Value>>,
-    /// The clients whose current operation began on such a key.
-    late: BTreeSet<Process>,
+    overwritten: BTreeSet<Option<Value>>,
+    /// The clients whose current operation began on such a key. That operation cannot find the
+    /// initial value, so its completion is ignored.
+    late_clients: BTreeSet<Process>,
     /// True if a read found 0. Many registers begin at 0, and a write of 0 can hide that.
     found_zero: bool,
     found_nil: bool,
@@ -168,40 +188,40 @@ struct AddedSums {
 
 impl InitialScan {
     fn new(history: &History) -> InitialScan {
-        let mut first = InitialScan::default();
-        history.client_events().for_each(|it| first.on_event(it));
-        first
+        let mut scan = InitialScan::default();
+        history.client_events().for_each(|it| scan.on_event(it));
+        scan
     }
 
-    /// Scans packed register events. Unpacks only the beginning of each key: the operations before
-    /// its first write has ended, and those that overlap them.
+    /// Scans the events of registers in their compact, *packed* form. Unpacking is slow, so this
+    /// takes only the operations that matter. For each key, the *early* operations are those that
+    /// began before its first write had ended. The operations that overlap them matter too.
     fn of_registers(packed: &PackedHistory) -> InitialScan {
-        // Positions for each key: the end of its first write, and the last end of an operation that
-        // began before that.
-        let mut written_by = vec![u32::MAX; packed.keys().len()];
-        let mut early_until = vec![0; packed.keys().len()];
-        let mut early = Vec::new();
+        // For each key, two positions among the events.
+        let mut first_write_end = vec![u32::MAX; packed.keys().len()];
+        let mut last_early_end = vec![0; packed.keys().len()];
+        let mut needed = Vec::new();
         for &pair in packed.pairs() {
             let key = packed.key_number(pair.invoked);
-            if pair.invoked > written_by[key].max(early_until[key]) {
+            if pair.invoked > first_write_end[key].max(last_early_end[key]) {
                 continue;
             }
-            early.push(pair);
+            needed.push(pair);
 
             let acknowledged = pair.completed.filter(|end| packed.kind(*end) == Kind::Ok);
             if let Some(end) = acknowledged
-                && pair.invoked < written_by[key]
+                && pair.invoked < first_write_end[key]
             {
-                early_until[key] = end.max(early_until[key]);
+                last_early_end[key] = end.max(last_early_end[key]);
                 if matches!(packed.view(end).f, "write" | "put") {
-                    written_by[key] = end.min(written_by[key]);
+                    first_write_end[key] = end.min(first_write_end[key]);
                 }
             }
         }
 
-        let mut first = InitialScan::default();
-        packed.events_of(early).for_each(|it| first.on_event(&it));
-        first
+        let mut scan = InitialScan::default();
+        packed.events_of(needed).for_each(|it| scan.on_event(&it));
+        scan
     }
 
     /// Scans transactions. Lists have no initial values, so this looks only at registers.
@@ -219,48 +239,61 @@ impl InitialScan {
             }
         }
 
-        let mut first = InitialScan::default();
+        let mut scan = InitialScan::default();
         for (txn, key, place) in steps {
             if let MicroEffect::Reads(ReadResult::Value(value)) = all.does(place) {
-                first.found_zero |= value.number() == Some(0);
+                scan.found_zero |= value.number() == Some(0);
                 if written_at
                     .get(&(key, value))
                     .is_none_or(|at| Some(*at) > txn.completed())
                 {
-                    first.on_read(&Some(all.name(key)), &all.value(value));
+                    scan.on_read(&Some(all.name(key)), &all.value(value));
                 }
             }
         }
 
-        // One write shows that something is left to check.
+        // The caller only asks whether anything was written, so one write is enough.
         if let Some(&(key, value)) = written_at.keys().next() {
-            first.on_write(&Some(all.name(key)), &all.value(value));
+            scan.on_write(&Some(all.name(key)), &all.value(value));
         }
-        first
+        scan
     }
 
-    fn on_event(&mut self, event: &Event) {
+    /// Tracks which operations can still find an initial value. Returns true for the completion of
+    /// one that began too late for that.
+    fn track_lateness(&mut self, event: &Event) -> bool {
         let key = &event.key;
         match event.kind {
-            // This operation cannot find the initial value, so its completion is ignored.
-            Kind::Invoke if self.is_over.contains(key) => {
-                self.late.insert(event.process);
+            Kind::Invoke if self.overwritten.contains(key) => {
+                self.late_clients.insert(event.process);
             }
             Kind::Invoke => {
-                self.late.remove(&event.process);
+                self.late_clients.remove(&event.process);
             }
-            Kind::Ok if self.late.remove(&event.process) => return,
+            Kind::Ok if self.late_clients.remove(&event.process) => return true,
             Kind::Ok if matches!(&*event.f, "write" | "put") => {
-                self.is_over.insert(key.clone());
+                self.overwritten.insert(key.clone());
             }
             _ => {}
         }
+        false
+    }
+
+    /// Records what an event reads and writes. A write counts from its invocation, and a read at
+    /// its completion.
+    fn on_event(&mut self, event: &Event) {
+        let is_too_late = self.track_lateness(event);
+        if is_too_late {
+            return;
+        }
+
+        let key = &event.key;
         match (&*event.f, event.kind, &event.value) {
             (_, Kind::Fail | Kind::Info, _) => {}
             ("read" | "get", Kind::Ok, Value::Null) => {
                 // The key was found empty, so it had no initial value.
                 self.held.remove(key);
-                self.is_over.insert(key.clone());
+                self.overwritten.insert(key.clone());
                 self.found_nil = true;
             }
             ("delete", Kind::Ok, answer) => {
@@ -268,7 +301,7 @@ impl InitialScan {
                 if *answer == Value::Int(1) && !self.was_written(key) {
                     self.deleted.insert(key.clone());
                 }
-                self.is_over.insert(key.clone());
+                self.overwritten.insert(key.clone());
             }
             ("read" | "get", Kind::Ok, value) => self.on_read(key, value),
             ("cas", kind, Value::List(both)) if both.len() == 2 => match kind {
@@ -345,8 +378,9 @@ impl InitialScan {
         let mut value = value.clone();
         if let (Value::Int(number), Some(added)) = (&mut value, self.added.get(key)) {
             *number = number.saturating_sub(added.ended);
-            // A difference that lost or repeated additions could explain is no sign of an initial
-            // value.
+            // The rest need not be an initial value. After additions of 2 and 3, a read of 8 leaves
+            // 3, but the store may just have applied one addition twice. So ignore a rest that lost
+            // or repeated additions could explain.
             if added.ended != 0 && number.saturating_abs() <= added.tried {
                 return;
             }
@@ -368,8 +402,10 @@ impl InitialScan {
 /// Replaces nil in a counter's reads with the counter's initial value, if nil means "initial" in
 /// this file.
 pub fn fill_nil_counts(history: &mut History) {
-    // `because` is set only for a file without our header, which comes from another tool.
-    if history.header.nil != Nil::Initial || history.because.is_none() {
+    // `because` explains a guessed workload, so it is set only for another tool's file. Our own
+    // runs already record a missing counter as 0.
+    let is_foreign = history.because.is_some();
+    if history.header.nil != Nil::Initial || !is_foreign {
         return;
     }
     let initial = match history.header.initial {
@@ -392,28 +428,38 @@ fn split_micros(micros: &Value) -> impl Iterator<Item = (&str, &Value, &Value)> 
     })
 }
 
+/// Takes the values of `--initial {"key": value, …}`, and returns them by the history's own keys.
+/// JSON has only texts as names, so "1" may stand for the number 1.
+fn find_named_keys(
+    history: &History,
+    values: &BTreeMap<String, Value>,
+) -> anyhow::Result<BTreeMap<Option<Value>, Value>> {
+    let (events, is_txn) = (history.client_events(), |it: &&Event| it.f == "txn");
+    let micros = events
+        .clone()
+        .filter(is_txn)
+        .flat_map(|it| split_micros(&it.value));
+    let keys = events.filter(|it| !is_txn(it)).flat_map(|it| &it.key);
+    let keys: BTreeSet<&Value> = keys.chain(micros.map(|(_, key, _)| key)).collect();
+
+    let mut held = BTreeMap::new();
+    for (named, value) in values {
+        let same = keys.iter().filter(|key| key.to_text() == *named);
+        if same.clone().next().is_none() {
+            refuse!("--initial: there is no key {named}");
+        }
+        held.extend(same.map(|key| (Some((*key).clone()), value.clone())));
+    }
+    Ok(held)
+}
+
 /// Applies `--initial` to a history. A single value becomes the initial value of every key.
 /// Otherwise each key is written before all the file's events.
 pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> anyhow::Result<()> {
     let held = match initial {
         InitialArg::Unknown => InitialScan::new(history).into_values(),
         InitialArg::Value(Value::Map(each)) if write_op(checker).is_some() && !each.is_empty() => {
-            let (events, is_txn) = (history.client_events(), |it: &&Event| it.f == "txn");
-            let micros = events
-                .clone()
-                .filter(is_txn)
-                .flat_map(|it| split_micros(&it.value));
-            let keys = events.filter(|it| !is_txn(it)).flat_map(|it| &it.key);
-            let keys: BTreeSet<&Value> = keys.chain(micros.map(|it| it.1)).collect();
-            let mut held = BTreeMap::new();
-            for (named, value) in each {
-                let same = keys.iter().filter(|key| key.to_text() == *named);
-                if same.clone().next().is_none() {
-                    refuse!("--initial: there is no key {named}");
-                }
-                held.extend(same.map(|key| (Some((*key).clone()), value.clone())));
-            }
-            held
+            find_named_keys(history, each)?
         }
         InitialArg::Value(value) => {
             history.header.initial = value.clone();
@@ -429,13 +475,14 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
     if !history.client_events().any(|it| it.kind == Kind::Ok) {
         return Ok(());
     }
+
     // A new client performs the writes.
     let number = match history.client_events().map(|it| it.process).max() {
         Some(Process::Client(most)) => most.saturating_add(1),
         _ => 0,
     };
     history.clients.insert(number, "client at first".to_owned());
-    let both = |(key, value): (Option<Value>, Value)| {
+    let events_of_write = |(key, value): (Option<Value>, Value)| {
         [Kind::Invoke, Kind::Ok].map(|kind| Event {
             key: key.clone(),
             ..Event::new(Process::Client(number), kind, f, value.clone())
@@ -455,6 +502,6 @@ pub fn apply(history: &mut History, initial: &InitialArg, checker: Checker) -> a
         }
         writes = vec![(None, Value::List(micros))];
     }
-    history.begin_with(writes.into_iter().flat_map(both).collect());
+    history.begin_with(writes.into_iter().flat_map(events_of_write).collect());
     Ok(())
 }

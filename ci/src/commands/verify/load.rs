@@ -1,5 +1,12 @@
-//! Loads a history under one reading (one interpretation of its file), and chooses its checker, the
-//! `Judge`.
+//! Loads a history for `verify`, and chooses its checker (its `Judge`).
+//!
+//! ```text
+//! Subject (the files) + Reading (the flags) = FilePrompt ── load ──> InputFile
+//! ```
+//!
+//! An ambiguous file is loaded many times, each time with other flags. If it cannot be loaded at
+//! all without a further flag, the error is an `Unclear`, with a question for the user. The code
+//! calls an `InputFile` a *case*.
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -46,10 +53,10 @@ pub struct InputFile {
 /// The broken keys that represent a long log.
 pub struct Part {
     pub keys: Vec<Value>,
-    /// The number of broken keys for which there was no room.
+    /// The number of further broken keys, which were left out to keep the history short.
     pub other_keys: usize,
-    /// True if the whole log leaves no doubt about the keys' initial values. These few keys alone
-    /// may leave some.
+    /// True if the whole log raises no question about the keys' initial values. These few keys by
+    /// themselves might raise one, and it must then not be asked.
     pub is_initial_known: bool,
 }
 
@@ -170,9 +177,12 @@ impl<'a> FilePrompt<'a> {
         }
     }
 
-    /// Orders the calls with equal times by `ties`, instead of by the first guess. With
-    /// `Ties::Proved`, `favoured_client` keeps the order of its own calls even where other clients
-    /// have calls at the same time.
+    /// Chooses how to order the calls whose equal times leave their order open. By default, the
+    /// reader guesses an order.
+    ///
+    /// `Ties::Proved` makes no guess, and lets such calls overlap, even those of one client. Only
+    /// the calls of `favoured_client` then stay in sequence, which that client's violation may
+    /// need.
     pub fn with_ties(mut self, ties: Ties, favoured_client: Option<String>) -> Self {
         self.options.meanings.ties = Some(ties);
         self.options.meanings.favoured_client = favoured_client;
@@ -221,8 +231,8 @@ pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
             own::define_operations(programs, &mut prompt.options.meanings);
             load_own_history(&prompt, programs)?
         }
-        // Try the streaming readers before building a whole history. The reader of registers is not
-        // used together with a user's programs.
+        // Try the streaming readers, which save memory. Each returns `None` for a file that it
+        // cannot handle. The reader of registers is not used together with a user's programs.
         None if let Some(case) = transactions::read(&prompt)? => case,
         None if programs.is_none()
             && let Some(case) = registers::read(&prompt)? =>
@@ -233,6 +243,7 @@ pub fn load(mut prompt: FilePrompt) -> anyhow::Result<InputFile> {
     };
 
     case.programs = programs;
+    // A file of transactions without times cannot be checked at a level that needs them.
     transactions::adapt_level(&mut case, reading)?;
     // With `--own-writes-unseen`, a transaction's reads do not see its own writes.
     if reading.own_writes_unseen {
@@ -246,21 +257,23 @@ fn load_own_history(prompt: &FilePrompt, programs: &OwnPrograms) -> anyhow::Resu
     let mut history = prompt.read()?;
     infer_spec::order_events(&mut history, prompt)?;
     if prompt.reading.as_numbers {
-        // `true` converts numeric texts to numbers, instead of only warning about them.
-        infer_spec::unify_numbers(&mut history, true);
+        infer_spec::unify_numbers(&mut history, prompt.reading.as_numbers);
     }
 
-    // The user's programs define the object, so no guess about it applies.
+    // `because` is the reason for a guessed workload. The user's programs define the object, so no
+    // guess applies.
     history.because = None;
     let judge = prompt.reading.apply(programs.judge(), &mut history)?;
     Ok(InputFile::new(prompt.subject, history, judge))
 }
 
+/// Loads a whole history for a built-in checker.
 fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     let (subject, reading) = (prompt.subject, prompt.reading);
     let mut history = prompt.read()?;
     infer_spec::order_events(&mut history, prompt)?;
     infer_spec::unify_numbers(&mut history, reading.as_numbers);
+    // An operation that returns the size of a whole store cannot be checked, and must be left out.
     infer_spec::ask_about_size(&history, prompt)?;
 
     let judge = judge_for(&mut history, prompt)?;
@@ -268,6 +281,7 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
     // files.
     let judge = infer_spec::allow_repeats_for_jepsen(judge, &history, subject.format());
     infer_spec::adapt_operations(judge, &mut history)?;
+    // Some checkers need the client of each operation. Ask for its field, if none is known.
     infer_spec::ask_clients(judge, &history, prompt)?;
     if judge == Judge::Detection && !subject.file().is_dir() {
         refuse!(
@@ -297,6 +311,8 @@ fn load_history(prompt: &FilePrompt) -> anyhow::Result<InputFile> {
 /// operations, at the level of its run. Refuses a level that does not apply to its workload.
 pub fn judge_for(history: &mut History, prompt: &FilePrompt) -> anyhow::Result<Judge> {
     let judge = match prompt.reading.checker() {
+        // Some names stand for several checkers, among which the history decides. For example,
+        // `snapshot-isolation` fits both transactions and a bank.
         Some(checker) => Judge::History(checker.meant_for(history)),
         None => default_judge(history, prompt)?,
     };

@@ -1,5 +1,17 @@
-//! Handles bank transfers to or from an account that no read shows. Such money leaves the bank or
-//! enters it.
+//! Lets `verify` check the log of a bank in which money enters or leaves.
+//!
+//! The bank's checker expects a constant total. But in another tool's log, a transfer may name an
+//! account that no read shows. This module adds one account for the outside world to every read:
+//!
+//! ```text
+//! before                                  after
+//! read      {a: 10}                       {a: 10, (outside): 6}
+//! transfer  {from: a, to: x, amount: 3}   {from: a, to: (outside), amount: 3}
+//! read      {a: 7}                        {a: 7, (outside): 9}
+//! ```
+//!
+//! The total is then always right. The check still tests that some order of the transfers explains
+//! the balance of each real account.
 
 use std::collections::BTreeSet;
 
@@ -8,35 +20,40 @@ use tribunal_histories::{History, Kind, Value};
 const OUTSIDE: &str = "(outside)";
 
 /// Merges all unread accounts into one, which holds whatever a read does not find in the others.
-/// The total is then constant, and the order of the transfers must explain each balance.
 pub fn add_to_reads(history: &mut History) {
-    let (mut balances, mut transfers) = (Vec::new(), Vec::new());
+    // `balances` has a map of accounts for each read. `transfer_fields` has the `from`, `to` and
+    // `amount` of all transfers, in one list.
+    let (mut balances, mut transfer_fields) = (Vec::new(), Vec::new());
     if let Value::Map(initial) = &mut history.header.initial {
         balances.push(initial);
     }
     for event in &mut history.events {
         match (&*event.f, event.kind, &mut event.value) {
             ("read", Kind::Ok, Value::Map(all)) => balances.push(all),
-            ("transfer", _, Value::Map(parts)) => transfers.extend(parts),
+            ("transfer", _, Value::Map(fields)) => transfer_fields.extend(fields),
             _ => {}
         }
     }
+
     let shown: BTreeSet<&String> = balances.iter().flat_map(|it| it.keys()).collect();
-    let amounts = transfers.iter().filter(|(part, _)| *part == "amount");
+    let amounts = transfer_fields.iter().filter(|(name, _)| *name == "amount");
     let transferred = sum(amounts.map(|(_, amount)| &**amount));
-    // Keep the sources and targets of transfers that no read shows.
-    let mut ends = transfers;
-    ends.retain(|(part, it)| matches!(&***part, "from" | "to") && !shown.contains(&it.to_text()));
-    // `because` is set only for a file without our header. The histories of our own runs are left
-    // as they are.
-    if history.because.is_none() || shown.is_empty() || ends.is_empty() {
+    let mut unread_accounts = transfer_fields;
+    unread_accounts.retain(|(name, account)| {
+        matches!(name.as_str(), "from" | "to") && !shown.contains(&account.to_text())
+    });
+
+    // `because` explains a guessed workload, so it is set only for another tool's file. Our own
+    // runs read every account, and their histories are left as they are.
+    let is_foreign = history.because.is_some();
+    if !is_foreign || shown.is_empty() || unread_accounts.is_empty() {
         return;
     }
     history.warnings.push(format!(
         "no read shows the account {}, so it counts as outside the bank; {OUTSIDE} holds the rest",
-        ends[0].1
+        unread_accounts[0].1
     ));
-    for (_, account) in ends {
+    for (_, account) in unread_accounts {
         *account = OUTSIDE.into();
     }
     // Give the outside account enough for every transfer.

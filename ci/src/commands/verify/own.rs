@@ -1,6 +1,17 @@
-//! Checks histories with a user's own programs: a model or a checker.
+//! The parts of `verify` that deal with a user's own programs.
 //!
-//! A folder may come from anybody, so the programs that it names run only with `--trust`.
+//! A *model* is a program that gives the linearizability checker its specification, step by step. A
+//! *checker* is a program that gets the whole history, and returns a verdict. The flags `--model`
+//! and `--check` name them. The folder of a run also keeps a copy of those that the run used. But a
+//! folder may come from anybody, so these run only with `--trust`.
+//!
+//! | step of `verify` | calls |
+//! |---|---|
+//! | load the history | `programs`, `judge_alone`, `define_operations`, `require_programs` |
+//! | check it | `check_model`, `count_operations`, `judge_executions`, `run_check` |
+//! | write the report | `add_check`, `doubt_lost_fields` |
+//!
+//! A `Reading` holds the flags, and an `InputFile` is the loaded history.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -138,10 +149,11 @@ fn to_command(words: Vec<String>) -> anyhow::Result<Command<WorkloadWord>> {
 
 /// Returns whether the programs check the history by themselves, without a built-in checker.
 pub fn judge_alone(programs: &OwnPrograms, reading: &Reading) -> bool {
-    let has_built_in = reading.checker().is_some();
-    // With `--trust`, the programs are those of a run, which used them next to its workload's
-    // built-in checker.
-    programs.has_own_operations() || !reading.trust && !has_built_in
+    // A built-in checker runs too if the user names one. It also does with `--trust`, because the
+    // run used its programs next to its workload's built-in checker. But no built-in checker
+    // understands operations that the programs themselves define.
+    let wants_built_in = reading.checker().is_some() || reading.trust;
+    programs.has_own_operations() || !wants_built_in
 }
 
 /// Tells the reader of a file that the names of operations have no usual meaning.
@@ -153,18 +165,18 @@ pub fn define_operations(programs: &OwnPrograms, meanings: &mut Meanings) {
 }
 
 /// Refuses a history that only its workload's own programs can check.
-pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Result<()> {
+pub fn require_programs(history: &History, request: &FilePrompt) -> anyhow::Result<()> {
     let Some(name) = history.header.workload.strip_prefix(OWN_WORKLOAD) else {
         return Ok(());
     };
 
-    let again = prompt.command();
+    let again = request.command();
     let mut text = format!(
         "{}: the workload `{name}` has a model or a checker of its own, and `verify` starts no \
          program unless you ask for it",
-        prompt.path().display()
+        request.path().display()
     );
-    if let Some(commands) = prompt.path().parent().and_then(kept::commands_file) {
+    if let Some(commands) = request.path().parent().and_then(kept::commands_file) {
         let commands = shell_path(&commands);
         text += &format!("\n  {again} --trust            runs the commands in {commands}");
     }
@@ -173,77 +185,84 @@ pub fn require_programs(history: &History, prompt: &FilePrompt) -> anyhow::Resul
 
 /// Fails if the model has made a mistake. This also clears the mistake, so that the model is called
 /// again for the next file.
-pub fn check_model(case: &InputFile, reading: &Reading) -> anyhow::Result<()> {
-    let model = case.programs.and_then(OwnPrograms::model);
+pub fn check_model(input: &InputFile, reading: &Reading) -> anyhow::Result<()> {
+    let model = input.programs.and_then(OwnPrograms::model);
     let Some(why) = model.and_then(|model| model.take_failure()) else {
         return Ok(());
     };
 
-    let file = case.subject.file().display();
+    let file = input.subject.file().display();
     let error = usage(format!(
         "{why}\nthis is a mistake in the model, so {file} has no verdict"
     ));
-    Err(with_advice(error, case.subject.file(), reading))
+    Err(with_advice(error, input.subject.file(), reading))
 }
 
-/// Returns the report on a history before its only checker has run.
+/// Returns the report on a history that no built-in checker checks. It has the counts, and is valid
+/// unless no operation succeeded. `add_check` may later replace that verdict with a worse one.
 pub fn count_operations(
-    case: &InputFile,
+    input: &InputFile,
     reading: &Reading,
     report: FileReport,
 ) -> anyhow::Result<FileReport> {
-    let operations = case.history.operations().map_err(read_error)?;
+    let operations = input.history.operations().map_err(read_error)?;
     let keys: BTreeSet<_> = operations.iter().map(|it| &it.key).collect();
     let mut report = FileReport {
         operations: operations.len(),
         keys: keys.len(),
-        checker: case.judge.name(),
+        checker: input.judge.name(),
         verdict: Conclusion::Valid,
         ..report
     };
 
-    if !case.history.client_events().any(|it| it.kind == Kind::Ok) {
+    if !input.history.client_events().any(|it| it.kind == Kind::Ok) {
         report.verdict = Conclusion::Unknown;
         report.reason = Some(NO_SUCCESS.to_owned());
     }
-    // The empty text would describe a violation, and this report has none.
-    Ok(recorded::compare_with_run(report, "", reading))
+    Ok(add_verdict_of_run(report, reading))
 }
 
 /// Returns the report on a run that had only tests. Each operation is one execution of a test, with
 /// its own verdict.
 pub fn judge_executions(
-    case: &InputFile,
+    input: &InputFile,
     reading: &Reading,
     report: FileReport,
 ) -> anyhow::Result<FileReport> {
-    let mut events = case.history.client_events();
+    let mut events = input.history.client_events();
     let Some(failed) = events.find(|event| event.kind == Kind::Fail) else {
-        return count_operations(case, reading, report);
+        return count_operations(input, reading, report);
     };
 
     let how = failed.error.as_deref().unwrap_or("failed");
     let name = format!("`{}`", failed.f);
     // Prefer the run's own sentence about this test. If it has none, `full_sentence` returns just
     // the name.
-    let says = match recorded::full_sentence(case.subject.file(), name.clone()) {
+    let says = match recorded::full_sentence(input.subject.file(), name.clone()) {
         only_name if only_name == name => format!("{name} {how}."),
         sentence => sentence,
     };
     let report = FileReport {
-        operations: case.history.operations().map_err(read_error)?.len(),
-        checker: case.judge.name(),
+        operations: input.history.operations().map_err(read_error)?.len(),
+        checker: input.judge.name(),
         verdict: Conclusion::Invalid,
         says: Some(says),
         ..report
     };
-    Ok(recorded::compare_with_run(report, "", reading))
+    Ok(add_verdict_of_run(report, reading))
+}
+
+/// Adds the verdict that the run itself recorded, if the history is the folder of a run.
+fn add_verdict_of_run(report: FileReport, reading: &Reading) -> FileReport {
+    // This would describe a violation without a sentence. Every violation here has one.
+    let fallback_sentence = "";
+    recorded::compare_with_run(report, fallback_sentence, reading)
 }
 
 /// Warns if the run has its own model or checker that was not run, since the verdict may miss what
 /// they would find.
-fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
-    let folder = run_folder(case.subject.file());
+fn warn_of_skipped_programs(input: &InputFile, report: &mut FileReport) {
+    let folder = run_folder(input.subject.file());
     // Reading the commands starts none of them.
     let (Some(commands), Ok(Some(kept))) = (kept::commands_file(folder), kept::read(folder)) else {
         return;
@@ -254,11 +273,11 @@ fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
     let skipped = [
         (
             "model",
-            has_model(kept) && !case.programs.is_some_and(has_model),
+            has_model(kept) && !input.programs.is_some_and(has_model),
         ),
         (
             "checker",
-            kept.has_check() && !case.programs.is_some_and(OwnPrograms::has_check),
+            kept.has_check() && !input.programs.is_some_and(OwnPrograms::has_check),
         ),
     ];
     for (program, _) in skipped.iter().filter(|(_, is_skipped)| *is_skipped) {
@@ -269,20 +288,21 @@ fn warn_of_skipped_programs(case: &InputFile, report: &mut FileReport) {
 }
 
 /// Makes the verdict unknown if the checker did not get a field that changes what an operation does.
-pub fn doubt_lost_fields(case: &InputFile, reading: &Reading, report: &mut FileReport) {
+pub fn doubt_lost_fields(input: &InputFile, reading: &Reading, report: &mut FileReport) {
     if report.verdict == Conclusion::Unknown {
         return;
     }
 
     let is_valid = report.verdict == Conclusion::Valid;
     // The reader of the file leaves an open-ended question about a field that it could not
-    // interpret. `if_valid` says for which verdict that matters.
-    for question in case.history.asked() {
+    // interpret. `if_valid` says for which verdict that matters. The first answer has the flags
+    // that say how the field was treated, so the user can confirm it with those.
+    for question in input.history.asked() {
         if question.is_open_ended
             && question.if_valid == Some(is_valid)
             && let Some(flags) = question.answers.first()
         {
-            let (topic, again) = (&question.topic, reading.to_command(&case.subject.files));
+            let (topic, again) = (&question.topic, reading.to_command(&input.subject.files));
             report.make_unknown(format!("it depends on {topic}:\n  {again} {flags}"));
             return;
         }
@@ -290,18 +310,18 @@ pub fn doubt_lost_fields(case: &InputFile, reading: &Reading, report: &mut FileR
 }
 
 /// Runs the user's checker, if there is one.
-pub fn run_check(case: &InputFile, reading: &Reading) -> anyhow::Result<Option<Check>> {
-    let Some(programs) = case.programs.filter(|it| it.has_check()) else {
+pub fn run_check(input: &InputFile, reading: &Reading) -> anyhow::Result<Option<Check>> {
+    let Some(programs) = input.programs.filter(|it| it.has_check()) else {
         return Ok(None);
     };
-    let check = own_check::check_history(programs, &*case.full_history(reading)?, reading.time());
-    check.map_err(|error| with_advice(error, case.subject.file(), reading))
+    let check = own_check::check_history(programs, &*input.full_history(reading)?, reading.time());
+    check.map_err(|error| with_advice(error, input.subject.file(), reading))
 }
 
 /// Puts the result of the user's checker into the report, if its verdict is worse.
-pub fn add_check(case: &InputFile, check: Option<Check>, report: &mut FileReport) {
-    warn_of_skipped_programs(case, report);
-    if case.programs.is_none() {
+pub fn add_check(input: &InputFile, check: Option<Check>, report: &mut FileReport) {
+    warn_of_skipped_programs(input, report);
+    if input.programs.is_none() {
         return;
     }
 

@@ -1,8 +1,13 @@
-//! Takes one history of `verify` from its files to its report: loads it, checks each candidate
-//! reading, resolves them into one result, and explains that.
+//! Takes one history of `verify` from its files to its report.
 //!
-//! A *reading* is one interpretation of a file. An ambiguous file raises *questions*, and each
-//! answer gives another reading.
+//! A `Reading` is one interpretation of a file, in the form of flags. An ambiguous file raises
+//! *questions*, such as what a read of nil means, and each answer gives another reading. The steps
+//! are:
+//!
+//! 1. Load the files (the `Subject`) with the user's own flags.
+//! 2. Check that reading, and every other one that the answers lead to. These are the *candidates*.
+//! 3. Resolve the candidates into `ways`: the readings that make a difference, with their verdicts.
+//! 4. If all ways agree, explain one of them. Otherwise the verdict is unknown, and lists the ways.
 
 use std::path::PathBuf;
 
@@ -22,6 +27,7 @@ use crate::commands::input;
 /// A history as loaded with the user's own flags, which may have failed or raised a question.
 pub struct FirstReading {
     files: Vec<PathBuf>,
+    /// The outer result is that of opening the files, and the inner one that of loading them.
     read: anyhow::Result<(Subject, anyhow::Result<InputFile>)>,
 }
 
@@ -31,8 +37,8 @@ impl FirstReading {
             let loaded = load(FilePrompt::new(&subject, reading));
             (subject, loaded)
         });
-        if let Ok((subject, Ok(case))) = &read {
-            input::print_notes(&case.history, subject.path());
+        if let Ok((subject, Ok(loaded))) = &read {
+            input::print_notes(&loaded.history, subject.path());
         }
         FirstReading {
             files: files.to_vec(),
@@ -41,9 +47,11 @@ impl FirstReading {
     }
 
     pub fn judge(self, reading: &Reading, page: Option<&PageTarget>) -> anyhow::Result<FileReport> {
-        let judged = (self.read).and_then(|(subject, case)| judge(&subject, case, reading, page));
+        let judged =
+            (self.read).and_then(|(subject, loaded)| judge(&subject, loaded, reading, page));
         judged.or_else(|error| match reading_limit(&error) {
-            Some(ended) => Ok(FileReport::cut_short(&self.files, ended, reading)),
+            // Time or memory ran out while the file was parsed. That is a verdict, not an error.
+            Some(limit) => Ok(FileReport::cut_short(&self.files, limit, reading)),
             None => Err(error),
         })
     }
@@ -73,8 +81,8 @@ fn judge(
             Some(unclear) => ask(unclear, &resolution, &command)?,
             None => describe_dependence(&resolution, &command),
         };
-        // Some reading has been checked: otherwise the user's own raised a question, and `ask` has
-        // failed.
+        // The report is built on the first candidate that has a verdict. There is one: either the
+        // user's own reading, or else an answer, since `ask` fails if no answer has a verdict.
         let (_, mut checked) = candidates.first.take().expect("some way has a verdict");
         checked.make_unknown(reason);
         checked.report.readings = resolution.readings();
@@ -88,7 +96,7 @@ fn judge(
         return Ok(report);
     };
 
-    // The readings agree. Report the one that explains the most.
+    // The readings agree. Of invalid ones, `best` is the one whose violation comes latest.
     let checked = candidates.take_checked(settled.best)?;
     if checked.report.verdict == Conclusion::Invalid {
         notice.give(&checked.case);

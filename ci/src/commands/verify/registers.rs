@@ -2,8 +2,8 @@
 //! `verify`.
 //!
 //! The events are *packed*: kept in a compact form. The *outline* is the rest of the history: its
-//! header and its faults. A *reading* is one way to interpret the file, and a *case* is the loaded
-//! file with its checker.
+//! header and its faults. A `Reading` holds the flags that say how to interpret the file. An
+//! ambiguous file is checked with several readings, and these can often share the packed events.
 
 use tribunal_checker::Spec;
 use tribunal_checker::checkers::Checker;
@@ -15,13 +15,14 @@ use super::load::{FilePrompt, InputFile, Subject, judge_for};
 use super::reading::Reading;
 
 /// Reads a file whose objects are registers. An overnight run has tens of millions of operations,
-/// so the events are packed. Returns `None` if the check needs the whole history.
-pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
-    let asked = prompt.reading.checker();
+/// so the events are packed. `request` has the file and its reading. Returns `None` if the check
+/// needs the whole history.
+pub fn read(request: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
+    let asked = request.reading.checker();
     let is_other_object = asked.is_some_and(|it| register_spec(it).is_none());
     // Some flags, such as `--order`, change the events after they are read. That needs the whole
     // history.
-    if prompt.reading.changes_events() || is_other_object {
+    if request.reading.changes_events() || is_other_object {
         return Ok(None);
     }
 
@@ -31,12 +32,12 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
         // client.
         header.order == Order::Time && checker.and_then(register_spec).is_some()
     };
-    let packed = prompt.subject.log.pack(&prompt.options, &is_wanted);
-    let Some(mut packed) = packed.map_err(|error| prompt.explain_error(error))? else {
+    let packed = request.subject.log.pack(&request.options, &is_wanted);
+    let Some(mut packed) = packed.map_err(|error| request.explain_error(error))? else {
         return Ok(None);
     };
 
-    let judge = judge_for(&mut packed.outline, prompt)?;
+    let judge = judge_for(&mut packed.outline, request)?;
     let spec = match judge {
         Judge::History(checker) => register_spec(checker),
         _ => None,
@@ -44,26 +45,29 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     if !spec.is_some_and(|spec| packed.functions().iter().all(|f| spec.allows(f))) {
         return Ok(None);
     }
-    to_case(prompt.subject, packed, judge, prompt.reading).map(Some)
+    to_input(request.subject, packed, judge, request.reading).map(Some)
 }
 
-/// Reuses the events of `case`, which was read with `first`, for another reading. Returns `None`
-/// unless `reading` only changes what values mean.
-pub fn reinterpret(case: &InputFile, first: &Reading, reading: &Reading) -> Option<InputFile> {
-    let Some(Streamed::Registers(packed)) = &case.streamed else {
+/// Reuses the events of `input`, which was read with `first`, for another reading. That works if
+/// the two differ only in flags that the checker applies, such as `--nil`. Returns `None` if
+/// `reading` would give other events.
+pub fn reinterpret(input: &InputFile, first: &Reading, reading: &Reading) -> Option<InputFile> {
+    let Some(Streamed::Registers(packed)) = &input.streamed else {
         return None;
     };
-    // Every reading begins with the guessed order for calls with equal times. If `case` has since
-    // been loaded in another order, its events do not fit.
-    let has_ties = case.history.open_order.tied_clients > 0;
-    let is_same = reading.spec == first.spec && reading.words == first.words;
-    if reading.changes_events() || !is_same || has_ties && !case.history.open_order.is_guessed {
+    // `words` are the flags that say what the file's fields and operations are called.
+    let is_parsed_alike = reading.spec == first.spec && reading.words == first.words;
+    // Where equal times leave the order of calls open, every reading begins with a guessed order.
+    // To explain a violation, the module `ties` may have loaded `input` again without that guess.
+    let order = &input.history.open_order;
+    let is_in_other_order = order.tied_clients > 0 && !order.is_guessed;
+    if reading.changes_events() || !is_parsed_alike || is_in_other_order {
         return None;
     }
-    to_case(&case.subject, (**packed).clone(), case.judge, reading).ok()
+    to_input(&input.subject, (**packed).clone(), input.judge, reading).ok()
 }
 
-fn to_case(
+fn to_input(
     subject: &Subject,
     mut packed: PackedHistory,
     judge: Judge,

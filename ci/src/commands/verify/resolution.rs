@@ -1,8 +1,21 @@
-//! Combines the [candidates](super::candidates) of a history into one result. A candidate is one
-//! way to read an ambiguous file, given by answers to its questions.
+//! Combines the [candidates](super::candidates) of an ambiguous history into one result.
 //!
-//! If all candidates agree, that is the verdict. Otherwise the user sees the verdict of each, with
-//! the command to type.
+//! A *candidate* is one interpretation of the file. It may raise *questions*, and each *answer* (a
+//! list of flags) gives a further candidate. So the candidates form a tree:
+//!
+//! ```text
+//! the user's flags            invalid
+//! ├── --initial 0             invalid
+//! └── --nil unknown           valid
+//! ```
+//!
+//! A question matters only if its answers change the verdict. Here the initial values do not
+//! matter, but nil does. That leaves two *ways* to read the file: `--nil initial`, which is
+//! invalid, and `--nil unknown`, which is valid. The user sees both, with the commands to type. If
+//! no question matters, there is only one verdict, and the result is *settled*.
+//!
+//! The tree is resolved from its leaves to its root. A candidate that has a verdict assumed the
+//! first (*usual*) answer to each of its questions.
 
 use std::cmp::Reverse;
 
@@ -26,7 +39,7 @@ pub struct Resolution {
     pub settled: Option<Settled>,
 }
 
-/// A way to read a file, with the answers that make a difference.
+/// A way to read a file: the answers to the questions that matter, and their verdict.
 #[derive(Clone)]
 pub struct Way {
     answer: Answer,
@@ -39,8 +52,9 @@ pub struct Way {
 /// A verdict on which all ways agree, and the candidate to report for it.
 #[derive(Clone)]
 pub struct Settled {
-    /// The position of the candidate that *explains* the most: its violation comes latest in the
-    /// history.
+    /// The position of the candidate to report. Of invalid ones, it is the one that *explains* the
+    /// most: its violation comes latest in the history. A wrong interpretation tends to fail early,
+    /// on something that is not the real bug.
     pub best: usize,
     /// The answers without which the file cannot be read.
     pub answer: Answer,
@@ -51,7 +65,7 @@ pub struct Settled {
     pub remark: Option<String>,
 }
 
-/// A candidate that fits the file, with its result.
+/// One answer to a question, with the combined result of its candidate and all candidates below it.
 struct Answered<'a> {
     answer: &'a Answer,
     resolution: Resolution,
@@ -60,7 +74,8 @@ struct Answered<'a> {
 /// Resolves the tree of candidates, and returns the result of its root, the first. Fails if the
 /// file cannot be read in any way.
 pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
-    // A candidate that does not fit the file starts with its error as its result.
+    // The result of each candidate, until its parent takes it. A `Misfit` is a candidate with whose
+    // flags the file cannot be read. Its result is that error.
     let mut results: Vec<Option<anyhow::Result<Resolution>>> = Vec::new();
     for candidate in candidates.iter_mut() {
         let finding = std::mem::replace(&mut candidate.finding, Finding::Skipped);
@@ -84,12 +99,16 @@ pub fn resolve(candidates: &mut [Candidate]) -> anyhow::Result<Resolution> {
 
         let result = match &candidate.finding {
             Finding::Skipped | Finding::Misfit(_) => continue,
+            // A limit stopped the candidate's check.
             Finding::Undecided(limit) => Ok(Resolution::of_way(None, Some(limit.clone()))),
-            Finding::Asks(it) => answers_to(0).map(|answers| settle(&it.question, &answers)),
+            // The candidate has no verdict, and a single question that must be answered first.
+            Finding::Asks(it) => {
+                answers_to(0).map(|answers| resolve_without_verdict(&it.question, &answers))
+            }
             Finding::Checked(summary) => {
                 let answers = (0..summary.questions.len()).map(answers_to);
                 let answers = answers.map(Result::unwrap_or_default).collect();
-                Ok(compare(position, summary, answers))
+                Ok(resolve_with_verdict(position, summary, answers))
             }
         };
         results[position] = Some(result);
@@ -116,8 +135,9 @@ fn keep_fitting_answers<'a>(
     }
 }
 
-/// Returns the result of a candidate that cannot be checked without an answer.
-fn settle(question: &Question, answers: &[Answered<'_>]) -> Resolution {
+/// Returns the result of a candidate that cannot be checked without an answer. Each answer is a
+/// way, and the result is settled only if they all agree.
+fn resolve_without_verdict(question: &Question, answers: &[Answered<'_>]) -> Resolution {
     if answers.is_empty() {
         return Resolution::of_way(None, None);
     }
@@ -137,8 +157,9 @@ fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settl
         return None;
     }
 
-    // A semaphore allows whatever a lock does, and an unordered queue whatever a queue does. So
-    // these add nothing to a valid verdict.
+    // A semaphore allows whatever a lock does, and an unordered queue whatever a queue does. So if
+    // the stricter answers are valid, these weaker ones need not be asked. Their own checks might
+    // end without a verdict, and would then prevent an agreement.
     let verdict = answers.first()?.settled()?.verdict;
     let is_weaker = |it: &&Answered| match &it.answer.choices[..] {
         [Choice::Spec(name)] => name == "semaphore" || name == "total-queue",
@@ -154,7 +175,11 @@ fn find_agreement(question: &Question, answers: &[Answered<'_>]) -> Option<Settl
 
 /// Returns the result of a candidate that has a verdict. `answers` has the other answers to each of
 /// its questions.
-fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) -> Resolution {
+fn resolve_with_verdict(
+    position: usize,
+    summary: &Summary,
+    answers: Vec<Vec<Answered<'_>>>,
+) -> Resolution {
     let mut result = Resolution::of_way(Some(summary.verdict), summary.reason.clone());
     let mut settled = Settled {
         best: position,
@@ -164,12 +189,13 @@ fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) 
         remark: None,
     };
 
-    // An answer to a question raises all later questions again. So go from the last question to the
-    // first: `result` then covers the same later questions as the answer that it is compared with.
+    // Take two questions, A and B. The candidate for another answer to A has raised B again, so its
+    // result already covers all answers to B. To see if A matters, that result must be compared
+    // with one that also covers all answers to B. So handle B first, and add its ways to `result`.
     for (question, answers) in summary.questions.iter().zip(answers).rev() {
         if question.is_open_ended || answers.iter().any(|it| result.differs_from(&it.resolution)) {
-            // The verdict depends on this question. The ways so far assumed its usual answer, so
-            // say that.
+            // The verdict depends on this question, or may depend on an answer that is not listed.
+            // The ways so far assumed its usual answer, so add that to their flags.
             for way in &mut result.ways {
                 let usual = question.answers.first().cloned().unwrap_or_default();
                 way.answer = usual.and(&way.answer);
@@ -186,14 +212,16 @@ fn compare(position: usize, summary: &Summary, answers: Vec<Vec<Answered<'_>>>) 
 }
 
 impl Settled {
-    /// Switches to an answer whose proof explains more, if there is one.
+    /// Takes the answers to a question that does not change the verdict. If one of them explains
+    /// more of the history, reports that one instead.
     fn improve(&mut self, question: &Question, answers: &[Answered<'_>]) {
-        // A proof is not better because it makes some outcomes unknown.
+        // Two kinds of answer get further only because they throw information away. The first makes
+        // some outcomes unknown.
         let sure = answers.iter().filter(|it| !it.answer.casts_doubt());
 
-        // Nor is it better because it drops equal lines that a coarse clock explains, which leaves
-        // gaps all over the log. The reader marks such lines as harmless by limiting its question
-        // about them to invalid verdicts, with `Some(false)`.
+        // The second drops lines that equal an earlier line. With a coarse clock, such lines are
+        // common and probably real, so dropping them leaves gaps all over the log. The file's
+        // parser signals this case by limiting its question to invalid verdicts.
         let are_repeats_common = question.if_valid == Some(false);
         let drops_repeats =
             |it: &Answered<'_>| it.answer.choices.contains(&Choice::DropsRepeats(true));
@@ -221,6 +249,7 @@ impl Settled {
 }
 
 impl Answered<'_> {
+    /// Returns the ways below this answer, each with this answer's flags in front.
     fn ways(&self) -> impl Iterator<Item = Way> {
         self.resolution.ways.iter().map(|way| Way {
             answer: self.answer.clone().and(&way.answer),
@@ -228,6 +257,7 @@ impl Answered<'_> {
         })
     }
 
+    /// Like `ways`, for a settled result.
     fn settled(&self) -> Option<Settled> {
         let mut settled = self.resolution.settled.clone()?;
         settled.answer = self.answer.clone().and(&settled.answer);
@@ -260,6 +290,7 @@ impl Resolution {
         }
     }
 
+    /// Returns the flags and the verdict of each way, for the JSON report.
     pub fn readings(&self) -> Vec<FlagVerdict> {
         let reading = |way: &Way| FlagVerdict {
             flags: way.answer.to_string(),
@@ -284,12 +315,16 @@ impl Resolution {
 
         let mut shown: Vec<&Way> = Vec::new();
         for way in ways {
+            // No verdict may take more than half of the lines, so that the others show too. One
+            // line is enough for the ways without a verdict.
             let same = shown.iter().filter(|it| it.verdict == way.verdict);
             let same_max = way.verdict.map_or(1, |_| LINES_MAX / 2);
-            if !has_many || same.count() < same_max && shown.len() < LINES_MAX {
+            let has_room = same.count() < same_max && shown.len() < LINES_MAX;
+            if !has_many || has_room {
                 shown.push(way);
             }
         }
+        // A way without flags is the command that the user has just typed.
         shown.retain(|it| !it.answer.choices.is_empty());
 
         let lines = shown.iter();

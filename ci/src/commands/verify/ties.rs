@@ -1,15 +1,30 @@
-//! Checks histories in which equal times (*ties*) leave the order of some calls open.
+//! Checks a log in which equal times (*ties*) leave the order of some calls open.
 //!
-//! A *session* is the sequence of one client's calls. Such a file is first read in a *guessed*
-//! order, which keeps the calls of every session in sequence. That also orders some calls of
-//! different clients, so it is stricter than the order that the times *prove*. In the proved order,
-//! a session may fall into several parts.
+//! A *session* is a client that makes one call at a time. Take two sessions, with these times:
 //!
-//! The linearizability checker needs no second reading: it searches the proved order by itself. For
-//! any other checker, only *valid* counts in the guessed order, and only *invalid* in the proved
-//! order. If the two disagree, every possible order is tried, as long as there are few.
+//! ```text
+//! a:  a1 from 1 to 5, then a2 from 5 to 9
+//! b:  b1 from 2 to 5, then b2 from 5 to 8
+//! ```
 //!
-//! So a log with equal times is read at least twice, unless it is valid in the first order that is tried.
+//! In the clock's *tick* 5, each takes a *turn*: it ends one call and begins the next. The log
+//! proves only that a1 precedes a2, and b1 precedes b2. No list of events says exactly that,
+//! because it must put one turn first. So the log can be loaded in two ways:
+//!
+//! - In a *guessed* order, a's turn comes first, say. That also puts a1 before b2, which is more
+//!   than the log proves. A valid verdict is certain, but a violation may be due to the guess.
+//! - In the *proved* order, a2 and b2 move to new processes, so that all four calls overlap. That
+//!   is less than the log proves. A violation is certain, but a valid verdict may have missed one.
+//!
+//! `verify` begins with a guessed order. Most checkers take it as it is. If they find a violation,
+//! the log is checked again in the proved order. If that is valid, every possible guess is tried,
+//! as long as there are few.
+//!
+//! The linearizability checker can ignore the guess by itself, key by key. For it, the log is
+//! loaded again only to get a counterexample.
+//!
+//! A verdict may also rest on an assumption that only the user can confirm. It then gets a
+//! `question`, whose other answers the caller tries.
 
 use std::time::Duration;
 
@@ -44,8 +59,9 @@ const KEYS_UNDECIDED: &str = "each key fits, but the search for one order of all
 
 /// Returns whether a violation may depend on an order that the file does not prove.
 pub fn is_guessed(case: &InputFile) -> bool {
-    // `open_order` describes what the file leaves open. `about_sessions` is a question that must be
-    // answered before a violation counts, such as whether threads share a client's name.
+    // A checker that ignores times does not mind the guess. But it still relies on sessions, and
+    // `about_sessions` is set if these are in doubt, as when several threads may share a client's
+    // name.
     let open = &case.history.open_order;
     open.is_guessed && (needs_times(case.judge) || open.about_sessions.is_some())
 }
@@ -63,8 +79,9 @@ fn needs_times(judge: Judge) -> bool {
     }
 }
 
-/// Checks a history by the order that it proves. `reading` holds the options, and `notice`
-/// announces a certain violation at once.
+/// Checks a history, so that the verdict depends on no guessed order. `reading` holds the flags,
+/// `budget` limits how often the log is loaded again, and `notice` announces a certain violation at
+/// once.
 pub fn check_proved(
     case: InputFile,
     reading: &Reading,
@@ -76,20 +93,22 @@ pub fn check_proved(
     }
 
     let guessed = check_guessed(case, reading, notice)?;
-    let mut readings = FurtherReadings { reading, budget };
-    // `ties` is set if the checker has undone the guess by itself.
+    let mut reloader = Reloader { reading, budget };
+    // `ties` is `Some` if the checker has ignored the guess by itself, and `None` if it has taken
+    // the guess as fact.
     match (guessed.verdict(), guessed.ties) {
-        (Invalid, Some(ties)) => readings.explain_violation(guessed, ties.blamed_process),
-        (Invalid, None) => readings.confirm_violation(guessed),
+        (Invalid, Some(ties)) => reloader.explain_violation(guessed, ties.blamed_process),
+        (Invalid, None) => reloader.confirm_violation(guessed),
+        // Each key is valid in some order, but the guess is not known to fit all keys.
         (Valid, Some(ties)) if ties.is_guess_right != Some(true) => {
-            readings.confirm_order(guessed, ties.do_keys_agree)
+            reloader.confirm_order(guessed, ties.do_keys_agree)
         }
         (Valid | Unknown, _) => Ok(guessed),
     }
 }
 
-/// Reads a history again with its ties in other orders.
-struct FurtherReadings<'a> {
+/// Loads a history again with its ties in other orders.
+struct Reloader<'a> {
     reading: &'a Reading,
     budget: &'a mut Budget,
 }
@@ -103,7 +122,7 @@ enum AllOrders {
     Undecided,
 }
 
-impl FurtherReadings<'_> {
+impl Reloader<'_> {
     /// Looks for a clearer counterexample in the proved order. The violation is already certain,
     /// unless several threads share a client's name. `blamed_process` is the client whose own order
     /// of calls probably shows the violation.
@@ -119,6 +138,7 @@ impl FurtherReadings<'_> {
             ..self.reading.clone()
         };
 
+        // In a long log, it is quicker to check only the invalid keys again.
         if let Some(proved) = broken_keys::explain(&guessed, blamed_process, &brief)? {
             return Ok(proved);
         }
@@ -130,8 +150,8 @@ impl FurtherReadings<'_> {
             return Ok(proved);
         }
 
-        // Only the order within sessions shows the violation, so `verify` must ask whether they are
-        // real.
+        // Only the order within sessions shows the violation. If it is in doubt that each client is
+        // one session, the violation counts only once the user has confirmed that.
         guessed.question = proved.case.history.open_order.about_sessions;
         Ok(guessed)
     }
@@ -167,8 +187,12 @@ impl FurtherReadings<'_> {
         }
     }
 
-    /// Handles a history in which each key has a valid order, but not the guessed one. Two keys may
-    /// then need two sessions to take their turns of one tick in opposite orders.
+    /// Handles a history in which each key has a valid order, but maybe not the guessed one.
+    ///
+    /// Valid keys are not enough here, because a session's calls on different keys are ordered too.
+    /// In the example at the top, one key may need a's turn to come first, and another key b's.
+    /// `do_keys_agree` says if one order fits all keys, and is `None` if the checker gave up on
+    /// that.
     fn confirm_order(
         &mut self,
         mut valid: Checked,
@@ -196,8 +220,8 @@ impl FurtherReadings<'_> {
 
     fn try_all_orders(&mut self, proved: &Checked) -> anyhow::Result<AllOrders> {
         let open = &proved.case.history.open_order;
-        // If no session has more order than the times prove, the valid proved order is already the
-        // whole answer.
+        // If no session takes a turn in a tie, the proved order has left out nothing. Its valid
+        // verdict is then final.
         if open.tied_clients == 0 {
             return Ok(AllOrders::OneFits);
         }
@@ -243,7 +267,9 @@ impl FurtherReadings<'_> {
     fn advise_on_ties(&self, case: &InputFile) -> String {
         let mut advice = "; record finer times".to_owned();
 
-        // Events that are paired by their client need that field, so it cannot always be left out.
+        // Without the field that names the clients, there are no sessions, and so no ties to
+        // resolve. Suggest that only if sessions are the problem. A log with separate lines for
+        // starts and ends needs the field to pair them.
         let field = case.history.client_field();
         if let Some(field) = field.filter(|_| case.history.open_order.tied_clients > 0) {
             let without = self.reading.with(&Choice::field(field, "none").into());
@@ -256,13 +282,13 @@ impl FurtherReadings<'_> {
     }
 }
 
-/// Adds a question to a valid verdict, which has ignored the order of lines with equal times. That
-/// order may be real.
+/// Adds a question to a valid verdict, if lines with equal times may be in their real order. The
+/// verdict has allowed any order for them, and might be invalid in that one.
 fn ask_about_lines(valid: &mut Checked) {
     valid.question = valid.case.history.open_order.about_lines.clone();
     if let Some(question) = &mut valid.question {
-        // The first answer must be the one that the verdict assumed: that equal times allow any
-        // order.
+        // The question lists "the lines are in order" first. But callers expect the first answer to
+        // be the one that the verdict assumed.
         question.answers.reverse();
     }
 }

@@ -1,5 +1,9 @@
-//! `verify RUN --trace`: checks the traces of a run's nodes against their state machine; see
-//! [`tribunal_runtime::trace`].
+//! `verify RUN --trace`: checks that the real nodes of a run did what their state machine says.
+//!
+//! With `run --trace`, each node of a built-in system records a *trace*: its inputs, its outputs,
+//! and its writes to disk (*persists*). This command feeds the same inputs to the state machine,
+//! and compares the outputs. A difference means that the real process did not behave like the code
+//! that was model-checked. [`tribunal_runtime::trace`] has the details.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -38,6 +42,8 @@ struct TraceReport {
     reason: Option<String>,
     seconds: f64,
     witness: Option<Violation>,
+    /// The bugs that explain why the trace of an earlier release differs from today's state
+    /// machine.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     fixed_bugs: Vec<FixedBug>,
 }
@@ -50,8 +56,18 @@ pub fn run(runs: &[PathBuf], format: OutputFormat) -> anyhow::Result<Conclusion>
     for run in runs {
         rows.extend(set_aside.catch_panic(run, || judge_run(run)));
     }
-    let judged: fn(&TraceReport) -> (_, &_) = |it| (it.verdict, &it.reason);
-    print_report(format, begun, &set_aside, &rows, judged, show(&rows))
+    print_report(
+        format,
+        begun,
+        &set_aside,
+        &rows,
+        verdict_and_reason,
+        show(&rows),
+    )
+}
+
+fn verdict_and_reason(report: &TraceReport) -> (Conclusion, &Option<String>) {
+    (report.verdict, &report.reason)
 }
 
 fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
@@ -74,12 +90,14 @@ fn judge_run(run: &Path) -> anyhow::Result<TraceReport> {
         );
     }
 
-    // Some protocols run with a separate instance for each key. Earlier releases ran them with the
-    // plain server, which has a single instance. So use that server if it recorded the traces.
+    // A protocol that ends after one decision runs as many separate copies in each process, one for
+    // each key. Earlier releases ran only a single copy, and their traces fit only that form of the
+    // server. So use that form if it recorded these traces.
     let paths = traces::paths(plan.system.nodes, run);
-    let plain = plan.system.info.own_protocol().map(|(own, _)| own.server);
+    let protocol = plan.system.info.own_protocol();
+    let single_copy_server = protocol.map(|(registration, _)| registration.server);
     let has_recorded = |server: &&BuiltIn| paths.values().any(|path| server.has_recorded(path));
-    let system = plain.filter(has_recorded).unwrap_or(system);
+    let system = single_copy_server.filter(has_recorded).unwrap_or(system);
 
     let judged = system.judge_traces_naming_fixes(&paths);
     let (judged, fixed_bugs) = judged.map_err(|error| match &error {

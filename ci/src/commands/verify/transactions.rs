@@ -1,5 +1,11 @@
-//! The parts of `verify` that are specific to files of transactions: the fast reader, sessions
-//! without times, and certificates.
+//! The parts of `verify` that are specific to files of transactions: a fast reader, the choice of
+//! the isolation level for a file without times, and `--certificate`.
+//!
+//! A `Level` has a guarantee, such as serializability, and an order that the transactions must also
+//! respect, in its field `keeps_to`. That order is `Nothing`, `Sessions` (the order within each
+//! client), or `Time` (real time, as in strict serializability).
+//!
+//! A `Reading` holds the user's flags, and an `InputFile` is the loaded history with its checker.
 
 use std::borrow::Cow;
 
@@ -20,25 +26,25 @@ use super::reading::Reading;
 const NO_TIMES: &str = "it has no times, only the order of the transactions in each session";
 
 /// Reads a file that contains only transactions. It can have millions, so no history is built.
-/// `prompt` has the file and the options for reading it. Returns `None` if the check needs a
+/// `request` has the file and the options for reading it. Returns `None` if the check needs a
 /// history, or if flags say how to read the file.
-pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
-    let (reading, Some(path)) = (prompt.reading, prompt.subject.log.only_file()) else {
+pub fn read(request: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
+    let (reading, Some(path)) = (request.reading, request.subject.log.only_file()) else {
         return Ok(None);
     };
-    // This reader always guesses the order of calls with equal times, so a request for another
-    // order rules it out like a flag.
+    // Where equal times leave the order of calls open, this reader always guesses one. So it cannot
+    // serve a caller that wants another treatment of such `ties`.
     let has_flags = reading.changes_events()
         || !reading.words.choices.is_empty()
         || reading.as_written
-        || prompt.options.meanings.ties != Some(Ties::Guessed)
+        || request.options.meanings.ties != Some(Ties::Guessed)
         || reading.initial.is_some()
         || reading.engine.is_some();
     let is_level = |checker: &Checker| matches!(checker, Checker::Level(_));
     if has_flags || !reading.checker().iter().all(is_level) {
         return Ok(None);
     }
-    let read = transactions::read(path, reading.from, &prompt.options).map_err(read_error)?;
+    let read = transactions::read(path, reading.from, &request.options).map_err(read_error)?;
     let Some(read) = read.filter(|read| !read.transactions.txns.is_empty()) else {
         return Ok(None);
     };
@@ -49,43 +55,47 @@ pub fn read(prompt: &FilePrompt) -> anyhow::Result<Option<InputFile>> {
     if read.format != Format::Jsonl {
         history.because = Some("its operations are lists of micro-operations".to_owned());
     }
-    let judge = judge_for(&mut history, prompt)?;
+    let judge = judge_for(&mut history, request)?;
     let is_level = matches!(judge, Judge::History(Checker::Level(_)));
     Ok(is_level.then(|| InputFile {
         streamed: Some(Streamed::Transactions(Box::new(read), path.to_owned())),
-        ..InputFile::new(prompt.subject, history, judge)
+        ..InputFile::new(request.subject, history, judge)
     }))
 }
 
 /// Puts reads before writes, for systems in which a transaction does not see its own writes.
-pub fn put_reads_first(case: &mut InputFile) {
+pub fn put_reads_first(input: &mut InputFile) {
     let reads =
         |micro: &Value| matches!(micro, Value::List(parts) if parts.first() == Some(&"r".into()));
-    for event in &mut case.history.events {
+    for event in &mut input.history.events {
         if let (TXN, Value::List(micros)) = (&*event.f, &mut event.value) {
             micros.sort_by_key(|micro| !reads(micro));
         }
     }
-    if let Some(Streamed::Transactions(file, _)) = &mut case.streamed {
+    if let Some(Streamed::Transactions(file, _)) = &mut input.streamed {
         file.transactions.put_reads_first();
     }
 }
 
 /// Chooses the level for a history that has no times, only the order within each session. The tools
 /// for these formats include that order in every level.
-pub fn adapt_level(case: &mut InputFile, reading: &Reading) -> anyhow::Result<()> {
-    // `order` is the extra order that the user asked for, or `None` without `--level`.
-    let (level, order) = match case.judge {
-        _ if case.history.header.order == Order::Time => return Ok(()),
-        Judge::History(Checker::Level(it)) => (it, reading.level.map(|_| it.keeps_to)),
-        // Any other checker needs times. This leads to the refusal below, which suggests a level.
+pub fn adapt_level(input: &mut InputFile, reading: &Reading) -> anyhow::Result<()> {
+    // `asked_order` is the order that the user's `--level` demands, or `None` without that flag.
+    let (level, asked_order) = match input.judge {
+        _ if input.history.header.order == Order::Time => return Ok(()),
+        Judge::History(Checker::Level(level)) => {
+            (level, reading.level.is_some().then_some(level.keeps_to))
+        }
+        // Any other checker needs times, like strict serializability. Treat it as that, so that the
+        // refusal below suggests the nearest level that is possible.
         _ => (Level::Serializable, Some(ExtraOrder::Time)),
     };
     let kept = session_level(level);
-    match order {
-        None => case.history.because = Some(NO_TIMES.to_owned()),
+    match asked_order {
+        // The report prints `because` as the reason for the level.
+        None => input.history.because = Some(NO_TIMES.to_owned()),
         Some(ExtraOrder::Sessions) => {}
-        Some(ExtraOrder::Nothing) => case.history.warnings.push(format!(
+        Some(ExtraOrder::Nothing) => input.history.warnings.push(format!(
             "checked as {kept}, because tools for this format include the order in each session \
              in {level}"
         )),
@@ -94,13 +104,13 @@ pub fn adapt_level(case: &mut InputFile, reading: &Reading) -> anyhow::Result<()
             (reading.level, reading.spec) = (None, None);
             refuse!(
                 "{}: {} needs times, and {NO_TIMES}; the strongest possible check is\n  {} --level {kept}",
-                case.subject.file().display(),
-                case.judge.name(),
-                reading.to_command(&case.subject.files)
+                input.subject.file().display(),
+                input.judge.name(),
+                reading.to_command(&input.subject.files)
             );
         }
     }
-    case.judge = Judge::History(Checker::Level(kept));
+    input.judge = Judge::History(Checker::Level(kept));
     Ok(())
 }
 
@@ -111,9 +121,11 @@ fn session_level(mut level: Level) -> Level {
 
 /// Weakens the reported levels to the order that the history could really check.
 pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
-    // If a client's calls have equal times, the file does not prove their order, and the client is
-    // split into several sessions. The order within its whole session was then not checked.
-    if history.open_order.tied_clients > 0 && !history.open_order.is_guessed {
+    // Equal times may leave the order of a client's calls open. The reader then either guesses an
+    // order that keeps each session whole, or splits the client into several sessions. After a
+    // split, the order within the whole session was not checked, so no level may claim it.
+    let has_split_sessions = history.open_order.tied_clients > 0 && !history.open_order.is_guessed;
+    if has_split_sessions {
         for level in &mut levels.hold {
             level.keeps_to = ExtraOrder::Nothing;
         }
@@ -121,6 +133,7 @@ pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
         levels.hold.dedup();
     }
 
+    // A file without times has no real-time order to check.
     if history.header.order == Order::Sessions {
         for all in [&mut levels.hold, &mut levels.broken] {
             for level in all.iter_mut().filter(|it| it.keeps_to == ExtraOrder::Time) {
@@ -136,7 +149,7 @@ pub fn session_levels(mut levels: Levels, history: &History) -> Levels {
 /// Writes an order that proves the level of the transactions, for `--certificate`. Code that is
 /// independent of the search replays the order first.
 pub fn write_certificate(
-    case: &InputFile,
+    input: &InputFile,
     checker: Checker,
     judged: &CheckerReport,
     reading: &Reading,
@@ -148,9 +161,9 @@ pub fn write_certificate(
         eprintln!("no certificate: only a valid history has one");
         return Ok(());
     }
-    let all = match &case.streamed {
+    let all = match &input.streamed {
         Some(Streamed::Transactions(file, _)) => Cow::Borrowed(&file.transactions),
-        _ => Cow::Owned(Transactions::of(&case.history).map_err(read_error)?),
+        _ => Cow::Owned(Transactions::of(&input.history).map_err(read_error)?),
     };
     let nil = reading.nil.unwrap_or(all.nil);
     let known = Analysis::of(&all, Some(nil)).ok();

@@ -1,9 +1,9 @@
 //! The loop of the command `soak`: chooses a run, executes it and counts its result, until the time
 //! is up. With `--shard`, several hosts share the seeds, and `merge` joins their results.
 //!
-//! With a *swarm*, the default, each run gets random options, and some runs target a trigger point
-//! (a *moment*) that earlier runs have seen. The others are *blind*. The results are collected in
-//! the summary `series.what`.
+//! With `--swarm`, the default, `Steering` chooses each run from the results so far. Some runs get
+//! random options and faults, and are called *blind*. Others target the trigger points (*moments*)
+//! that earlier runs have seen. Without `--swarm`, the runs differ only in their seeds.
 
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use tribunal_plan::swarm::{DrawnPlan, Swarm};
 use tribunal_plan::{Plan, folder};
 use tribunal_report::files::LATEST;
 use tribunal_report::run::RunReport;
+use tribunal_report::summary::Summary;
 use tribunal_terminal::exit::Conclusion;
 use tribunal_terminal::interrupt::{Interrupt, OutOfTime};
 use tribunal_terminal::output::CliOutput;
@@ -38,8 +39,8 @@ pub async fn soak(
 ) -> anyhow::Result<CliOutput<RunSeries>> {
     let mut soak = Soak::begin(plan, args, interrupt)?;
     soak.announce();
-    // `false`: the soak is not complete yet.
-    soak.save_progress(false)?;
+    let is_complete = false;
+    soak.save_progress(is_complete)?;
 
     let mut printed = soak.began;
     loop {
@@ -55,11 +56,11 @@ pub async fn soak(
             Ok(report) => soak.count_report(&chosen, &report, run_began.elapsed())?,
             Err(error) => soak.count_error(&chosen, error, run_began.elapsed())?,
         }
-        soak.save_progress(false)?;
+        soak.save_progress(is_complete)?;
         soak.series.save()?;
 
         if printed.elapsed() > STATUS_INTERVAL {
-            eprintln!("{}", soak.series.what.heading());
+            eprintln!("{}", soak.summary().heading());
             printed = Instant::now();
         }
         if !soak.has_time_for_another_run() {
@@ -73,8 +74,9 @@ struct Soak<'a> {
     plan: &'a Plan,
     args: &'a SoakArgs,
     interrupt: Interrupt,
-    /// The file from which a restarted shard continues.
-    part: SoakPart,
+    /// The file that `merge` reads, and from which a restarted shard continues. Also knows the time
+    /// that is left for this process.
+    shard_file: SoakPart,
     series: RunSeries,
     /// Varies the runs. `None` without a swarm.
     steering: Option<Steering>,
@@ -90,12 +92,12 @@ struct Soak<'a> {
 impl<'a> Soak<'a> {
     fn begin(plan: &'a Plan, args: &'a SoakArgs, interrupt: Interrupt) -> anyhow::Result<Self> {
         let out = &args.common.out;
-        let (part, earlier) = SoakPart::begin(plan, args)?;
+        let (shard_file, earlier) = SoakPart::begin(plan, args)?;
         let mut steering = None;
         if args.swarm {
             let swarm = Swarm::new(args.common.options()?, plan.clone())?;
             let shard = args.shard.unwrap_or((1, 1));
-            steering = Some(Steering::new(swarm, out, shard, part.limit)?);
+            steering = Some(Steering::new(swarm, out, shard, shard_file.limit)?);
         }
 
         let mut series = RunSeries {
@@ -104,30 +106,33 @@ impl<'a> Soak<'a> {
             ..RunSeries::default()
         };
         let swarm = steering.as_ref().map(Steering::swarm);
-        // List every choice with a count of 0, so that the summary also shows those that no run made.
+        let summary = &mut series.what;
+        // A *choice* is a value that the swarm may give to an option, such as the workload `set`.
+        // List each with a count of 0, so that the summary also shows those that no run had.
         for choice in swarm.into_iter().flat_map(Swarm::expected_choices) {
-            series.what.covered.add(choice, 0);
+            summary.covered.add(choice, 0);
         }
         // `missed` begins with all kinds of fault that must take effect, and each run removes those
         // that did. If the swarm chooses the kinds, a kind is required only once it has been
         // chosen.
         if !swarm.is_some_and(Swarm::draws_faults) {
-            series.what.missed = needed_faults(plan)?;
+            summary.missed = needed_faults(plan)?;
         }
         if let Some(earlier) = earlier {
-            series.what.go_on_from(earlier);
+            summary.go_on_from(earlier);
         }
         // Some assertions in the user's programs must come true in at least one run. A shard need
         // not meet them all: another shard may, and `merge` checks that.
-        series.what.needs_assertions = args.shard.is_none();
+        summary.needs_assertions = args.shard.is_none();
+        let time_before = summary.time;
 
         let began = Instant::now();
         Ok(Soak {
             plan,
             args,
-            interrupt: interrupt.with_time_limit(began, part.limit),
-            part,
-            time_before: series.what.time,
+            interrupt: interrupt.with_time_limit(began, shard_file.limit),
+            shard_file,
+            time_before,
             series,
             steering,
             began,
@@ -136,9 +141,17 @@ impl<'a> Soak<'a> {
         })
     }
 
+    fn summary(&self) -> &Summary {
+        &self.series.what
+    }
+
+    fn summary_mut(&mut self) -> &mut Summary {
+        &mut self.series.what
+    }
+
     fn announce(&self) {
         let (first, second) = (self.nth_plan(0).seed, self.nth_plan(1).seed);
-        let limit = Time(self.part.limit);
+        let limit = Time(self.shard_file.limit);
         let removal = if self.args.keeps_all() {
             ""
         } else {
@@ -151,7 +164,7 @@ impl<'a> Soak<'a> {
     fn nth_plan(&self, number: usize) -> Plan {
         // Shards take turns at the seeds. A restarted shard skips the seeds that it has already run.
         let (shard, shards) = self.args.shard.unwrap_or((1, 1));
-        let turn = self.part.runs_before + number;
+        let turn = self.shard_file.runs_before + number;
         self.plan.in_series((shard - 1 + turn * shards) as u64)
     }
 
@@ -178,13 +191,23 @@ impl<'a> Soak<'a> {
         };
 
         let (out, interrupt) = (&self.args.common.out, self.interrupt.clone());
-        // `false`: do not leave the cluster running.
-        let (report, _) =
-            single::run(&chosen.plan, faults, out, false, interrupt, progress).await?;
+        let leave_running = false;
+        let (report, _) = single::run(
+            &chosen.plan,
+            faults,
+            out,
+            leave_running,
+            interrupt,
+            progress,
+        )
+        .await?;
         Ok(report)
     }
 
-    /// Returns the steering's reason not to count a run that never reached its load.
+    /// Returns a reason not to count a run whose nodes never began to serve.
+    ///
+    /// To see trigger points, a soak intercepts the file operations of the nodes, and some programs
+    /// do not start under that. Such a failure is ours, and must not count against the system.
     fn excuse_failed_start(
         &mut self,
         chosen: &ChosenRun,
@@ -212,9 +235,11 @@ impl<'a> Soak<'a> {
             return Ok(());
         }
 
+        // The soak's time ran out during this run.
         if cut_run::is_cut(report) {
             let cut = cut_run::describe(&chosen.plan, Some(report), spent);
-            self.series.what.add_cut_run(cut, self.total_time());
+            let passed = self.total_time();
+            self.summary_mut().add_cut_run(cut, passed);
             if !self.args.keeps_all() {
                 folder::remove(out, &report.run);
             }
@@ -224,7 +249,8 @@ impl<'a> Soak<'a> {
         self.failures = 0;
         if let Some(steering) = &mut self.steering {
             steering.learn(chosen, report, self.began.elapsed())?;
-            self.series.what.moments = Vec::from_iter(steering.summary());
+            let moments = Vec::from_iter(steering.summary());
+            self.summary_mut().moments = moments;
         }
 
         let (choices, passed) = (&chosen.choices, self.total_time());
@@ -242,7 +268,8 @@ impl<'a> Soak<'a> {
     ) -> anyhow::Result<()> {
         if error.is::<OutOfTime>() {
             let cut = cut_run::describe(&chosen.plan, None, spent);
-            self.series.what.add_cut_run(cut, self.total_time());
+            let passed = self.total_time();
+            self.summary_mut().add_cut_run(cut, passed);
             return Ok(());
         }
 
@@ -266,7 +293,7 @@ impl<'a> Soak<'a> {
         let passed = self.began.elapsed();
         let planned = self.steering.as_ref().and_then(Steering::next_run_time);
         let next = planned.unwrap_or(passed / self.runs as u32);
-        !self.interrupt.is_set() && passed + next <= self.part.limit
+        !self.interrupt.is_set() && passed + next <= self.shard_file.limit
     }
 
     /// Returns the time of the whole soak, including the time before a restart.
@@ -276,26 +303,33 @@ impl<'a> Soak<'a> {
 
     /// Writes the file from which a restarted shard continues, and which `merge` reads.
     fn save_progress(&self, is_complete: bool) -> anyhow::Result<()> {
-        let progress = (self.part.runs_before + self.runs, self.began.elapsed());
-        self.part.save(&self.series.what, progress, is_complete)
+        let progress = (
+            self.shard_file.runs_before + self.runs,
+            self.began.elapsed(),
+        );
+        self.shard_file.save(self.summary(), progress, is_complete)
     }
 
     fn finish(mut self) -> anyhow::Result<CliOutput<RunSeries>> {
-        let blind_runs = self.steering.as_ref().map(Steering::blind_runs);
-        let summary = &mut self.series.what;
-        // Without a swarm, every run is blind, so there is no limit.
-        summary.estimate_untried(blind_runs.unwrap_or(u32::MAX));
+        // Estimate the time that a soak would need for the choices that no run had. Only blind runs
+        // make such choices. Without a swarm, `u32::MAX` says that all runs were blind.
+        let blind_runs = self
+            .steering
+            .as_ref()
+            .map_or(u32::MAX, Steering::blind_runs);
+        self.summary_mut().estimate_untried(blind_runs);
         self.series.save()?;
         self.save_progress(!self.interrupt.is_signalled())?;
 
         if self.args.shard.is_some() {
             // Another shard may have injected the missing faults; `merge` checks that.
-            self.series.what.missed.clear();
+            self.summary_mut().missed.clear();
         }
 
-        // If `latest` leads to no folder, point it at a run with the worst kind of failure.
+        // The link `latest` may lead to a valid run, whose folder was removed. If so, point it at a
+        // run with the worst kind of failure.
         let out = &self.args.common.out;
-        if let Some(worst) = self.series.what.kinds.first()
+        if let Some(worst) = self.summary().kinds.first()
             && !out.join(LATEST).exists()
         {
             folder::point_latest(out, &worst.runs[0].run);

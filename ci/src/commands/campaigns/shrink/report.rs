@@ -1,4 +1,9 @@
-//! The output of `tribunal shrink`.
+//! The output of `tribunal shrink`: the smallest failing run, its size before and after, and advice
+//! on keeping it as a regression test.
+//!
+//! A *plan* holds all options and scenarios of a run. `shrink` runs the smallest plan several
+//! times, to measure its *rate*: the share of its rounds that fail. From that rate it computes how
+//! many rounds or seeds the test needs to fail reliably.
 
 use std::fmt::{self, Write};
 use std::path::{Path, PathBuf};
@@ -39,7 +44,9 @@ pub struct ShrinkReport {
 
 #[derive(Serialize)]
 pub struct ShrinkSummary {
+    /// The folder of the original run.
     pub from: PathBuf,
+    /// The checker that failed.
     pub checker: String,
     /// The kind of anomaly that the smaller run still has.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -49,8 +56,10 @@ pub struct ShrinkSummary {
     /// The number of all runs of the smallest plan.
     pub runs: u32,
     pub failed_rounds: RoundRate,
+    /// Advice on keeping the smallest plan as a test. `None` if that plan is unfit for a test.
     #[serde(flatten)]
     pub test: Option<SuiteAdvice>,
+    /// The command that runs the smallest plan again.
     pub again: String,
     pub before: PlanSize,
     pub after: PlanSize,
@@ -68,6 +77,7 @@ pub struct SuiteAdvice {
     entry: String,
     /// The estimated time of the test once the bug is fixed.
     seconds_to_pass: f64,
+    /// False if the plan failed too few times to measure its rate. The test may then be too short.
     has_known_rate: bool,
 }
 
@@ -82,7 +92,9 @@ pub struct PlanSize {
     nodes: u8,
     clients: u16,
     keys: u16,
+    /// The operations per second of the load.
     rate: f64,
+    /// The length of the burst of contention with which the load begins.
     pressure_seconds: f64,
     sizes: Sizes,
     maintenance: bool,
@@ -103,8 +115,8 @@ impl SuiteAdvice {
             name = format!("{stem}-{number}");
         }
 
-        // A copied campaign file finds its system only within a checkout. Otherwise the command
-        // must name the system.
+        // A campaign file that was copied looks for its system in the user's git repository. If the
+        // system lies outside of that, the command must name it.
         let mut command = vec!["run".to_owned()];
         if let Some(system) = plan.system.path_outside_checkout() {
             command.extend([system, "--campaign".to_owned()]);
@@ -113,6 +125,8 @@ impl SuiteAdvice {
         let command = toml::Value::from(command);
 
         let mut entry = format!("[[entry]]\nname = \"{name}\"\ncommand = {command}");
+        // Some scenarios, such as an upgrade, work only once in a run. To fail reliably, such a
+        // test needs several runs, each with its own seed.
         if let Some(runs) = tally.runs_needed(plan) {
             let _ = write!(entry, "\nseeds = \"1..{runs}\"");
         }
@@ -188,15 +202,15 @@ pub struct OtherFinding {
 
 impl ShrinkReport {
     pub fn show(&self, detail: Detail) -> String {
-        let it = &self.shrunk;
-        let (before, after, again) = (&it.before, &it.after, &it.again);
+        let shrunk = &self.shrunk;
+        let (before, after, again) = (&shrunk.before, &shrunk.after, &shrunk.again);
         let mut text = single::show(&self.report, detail);
         let _ = write!(text, "\n\n{}", self.campaign);
         if let Some(folder) = &self.report.system_folder {
             let _ = write!(text, "\nsystem:  {folder}");
         }
         let _ = write!(text, "\nbefore:  {before}\nafter:   {after}");
-        for OtherFinding { checker, run } in &it.others {
+        for OtherFinding { checker, run } in &shrunk.others {
             let run = run.display();
             let _ = write!(text, "\nother:   the check {checker} failed in {run}");
         }
@@ -208,19 +222,24 @@ impl ShrinkReport {
             );
         }
 
-        let (rounds, fails, runs) = (it.failed_rounds, it.fails, plural(it.runs, "run"));
+        let (rounds, fails, runs) = (
+            shrunk.failed_rounds,
+            shrunk.fails,
+            plural(shrunk.runs, "run"),
+        );
         let _ = write!(
             text,
             "\nfailed:  in {rounds} rounds, and {fails} of {runs}\n         {again}"
         );
-        // There is no advice if the smallest plan can end as unknown. That includes steps that wait
-        // in vain, for example for an election, and so "miss their waits".
+        // A regression test must pass once the bug is fixed. So there is no advice if the smallest
+        // plan can end as unknown. That happens if it often "misses waits": its `await` steps, such
+        // as one for an election, run out of their time `--within`.
         let Some(SuiteAdvice {
             copy,
             entry,
             seconds_to_pass,
             has_known_rate,
-        }) = &it.test
+        }) = &shrunk.test
         else {
             return text
                 + "\nnote:    it misses waits or ends as unknown, so it is no test; try a longer --within";
