@@ -1,4 +1,9 @@
 //! A whole history, and the errors of its file. [`crate::formats`] has the file formats.
+//!
+//! A history that Tribunal has recorded needs little more than its header and its events. A log
+//! from another program has to be interpreted. Most other fields of `History` record how the import
+//! did that, so that `tribunal verify` can report its guesses, and ask the user about those that
+//! affect the verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -27,7 +32,9 @@ pub struct History {
     pub because: Option<String>,
     /// The names of clients in the file, by the numbers that the events have.
     pub clients: BTreeMap<u64, String>,
-    /// The reason why the order of the file may differ from the order of events.
+    /// Set if the lines and the times of the file disagree about the order, so that the user has to
+    /// choose with `--order`. Holds the explanation, such as "on line 7, the time of a client jumps
+    /// back".
     pub doubt: Option<String>,
     /// The names of unknown fields, which were ignored.
     pub left_out: Vec<String>,
@@ -35,12 +42,16 @@ pub struct History {
     pub may_be_keys: Vec<String>,
     /// Fields that may contain the client, if no operation names it and clients were made up.
     pub may_be_clients: Option<Vec<String>>,
-    /// True if the file has an explicit way to say that a read found nothing, such as `404`. A read
-    /// of nil is then unambiguous.
+    /// True if the file can *say* that a read found *nothing*, for example with `404`. A read of
+    /// nil then surely found an empty key. Otherwise nil may also stand for an unknown result, as
+    /// in Knossos.
     pub says_nothing: bool,
-    /// The field with the ids of requests, if retries counted once because of it.
+    /// The name of a field such as `request_id`, if calls with the same id were merged into one.
+    /// That is right only if the store recognises retries, so `verify` asks.
     pub request: Option<String>,
-    /// The field with the numbers that appends returned, if they were not checked.
+    /// The name of the field with the responses of appends, if they are numbers and were ignored.
+    /// The 17 in `"op":"append","result":17` may be an offset that can be checked, so `verify`
+    /// asks.
     pub numbers: Option<String>,
     /// Questions about other ways to read the file, which may change its verdict. These are the
     /// questions of [`History::asked`], with each answer written as command-line flags.
@@ -51,13 +62,15 @@ pub struct History {
     pub warnings: Vec<String>,
     /// The uncertainty that the times of the file leave about the order.
     pub open_order: OpenOrder,
-    /// The first process of each split session, for [`History::session_of`].
+    /// For each process that was split off a client, the process from which it came. See
+    /// [`History::session_of`].
     pub(crate) sessions: BTreeMap<u64, u64>,
     /// True if the meanings of the file's fields were inferred, because no tool documents them.
     pub(crate) has_own_layout: bool,
     /// True if the completions of `add` only repeat its amount, and never have the new value.
     pub(crate) repeats_amounts: bool,
-    /// The reads that the file marks as final, by the line and the time of their invocation.
+    /// The reads that the file marks with `"final":true`, by the line and the time of their
+    /// invocation. A *final* read is made after the test has settled, and must see everything.
     pub(crate) final_reads: BTreeSet<(usize, u64)>,
     /// The path of the file, for errors.
     pub(crate) path: Option<PathBuf>,
@@ -317,8 +330,11 @@ impl History {
             .contains(&(self.line(place), self.events[place].time))
     }
 
-    /// The first process of a session that was split into several, because its calls may overlap. For any
-    /// other process, that is the process itself.
+    /// Returns the process from which this one was split, or else the process itself.
+    ///
+    /// A process has one call open at a time. So if the times of a log leave it open whether two
+    /// calls of a client overlap, the import moves the second to a new process. Checkers that need
+    /// the client's whole session use this to put it together again.
     pub fn session_of(&self, process: u64) -> u64 {
         self.sessions.get(&process).copied().unwrap_or(process)
     }

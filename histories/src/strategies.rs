@@ -1,4 +1,10 @@
-//! The generators of [`crate::generate`] as proptest strategies.
+//! Random histories for property tests of checkers: the generators of [`crate::generate`] as
+//! proptest strategies.
+//!
+//! A generator simulates clients of one object. Its `Shape` fixes the kind of object, and the
+//! numbers of clients and keys. Its *script* is a list of random numbers, each of which selects one
+//! *move* of a client. An operation usually takes three moves: it is invoked, takes effect, and
+//! completes. If a test fails, proptest shrinks the script, and so the history.
 
 use std::ops::Range;
 
@@ -8,7 +14,7 @@ use proptest::prelude::{Strategy, any};
 use crate::History;
 use crate::generate::{self, Shape, transactions};
 
-/// Linearizable histories with this number of moves; an operation takes three.
+/// Linearizable histories with this number of moves.
 pub fn linearizable(shape: Shape, moves: Range<usize>) -> impl Strategy<Value = History> {
     vec(any::<u32>(), moves).prop_map(move |script| generate::linearizable(&shape, &script))
 }

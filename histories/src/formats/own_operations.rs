@@ -1,8 +1,14 @@
-//! Reads files whose operations are the user's own, because a model defines them.
+//! Imports a log whose operations are the user's own, as with `tribunal verify --model`.
 //!
-//! The readers know what `get`, `commit` or `transfer` usually mean, and repair records by that
-//! knowledge. A model may mean anything by these names. So the names are masked with a prefix while
-//! a file is read, and arguments and responses stay as they are written.
+//! The import knows what `get`, `commit` or `transfer` usually mean, and repairs records by that
+//! knowledge. A model may mean anything by these names. So the names are *masked* with a prefix
+//! while a file is read, and arguments and responses stay as they are written.
+//!
+//! A record is an invocation (`Begin`), a completion, or a whole operation (`Whole`). A whole
+//! operation has its argument in `value`, and its response in `answer`. A completion has its
+//! response in `value`. `OpRecord::result` returns the response of either. For each record,
+//! `pairs.begins` gives the position of its invocation, which for a whole operation is the record
+//! itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,8 +56,8 @@ pub(super) fn unmask(history: &mut History) {
     history.header = Header::new(WORKLOAD);
 }
 
-/// Decides the outcome and the response of every operation. For such a file, this replaces the
-/// module `outcome`, the last of the import's four passes.
+/// Decides the outcome and the response of every operation. This replaces the function of the same
+/// name in the module `outcome`, which relies on the usual meanings of operations.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     operations: &OwnOperations,
@@ -61,6 +67,7 @@ pub(super) fn resolve_outcomes(
         .filter(|end| pairs.records[*end].part != Begin && !pairs.records[*end].is_nemesis())
         .collect();
 
+    // For each name of an operation, true if any of its calls has a response.
     let mut has_answers: BTreeMap<String, bool> = BTreeMap::new();
     for &end in &ends {
         let begin = pairs.begins[end].unwrap_or(end);
@@ -83,8 +90,8 @@ pub(super) fn resolve_outcomes(
     }
 
     // An operation that never has a response is only acknowledged. As in Jepsen, its completion
-    // then repeats its argument. If only some calls have none, the writer of the file has left out
-    // nil.
+    // then repeats its argument. But if other calls of the operation have a response, a missing one
+    // stays nil, because many programs leave out a field that is nil.
     for &end in &ends {
         if !has_answers[&pairs.records[end].f] {
             let argument = pairs.records[pairs.begins[end].unwrap_or(end)]
@@ -96,11 +103,17 @@ pub(super) fn resolve_outcomes(
     Ok(())
 }
 
+/// Returns a call's outcome: `fail` or `info` if its type or its status fields say so, and
+/// otherwise `ok`.
+///
+/// The user may also declare that a response means an outcome, as in `--outcome timeout=info`. That
+/// overrides `ok`, which may only say that the call returned.
 fn outcome(record: &OpRecord, words: &mut Vocabulary) -> ParseResult<Kind> {
     let stated = match record.kind {
         Some(kind) => Meaning::Outcome(kind),
         None => words.combine(&record.extras().statuses, record.place)?,
     };
+    // Leave out the value of a completion, which may only repeat the argument.
     let answer = record.result().filter(|_| record.part == Whole);
 
     Ok(match (stated, answer) {

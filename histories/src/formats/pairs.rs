@@ -1,6 +1,13 @@
-//! Pass 3 of the import: pairs each invocation with its completion.
+//! Pairs each completion in an imported log with its invocation. This is the third of the import's
+//! four passes.
 //!
-//! Before that, [`times`] gives all times one unit, and [`missing`] fills in what is left out.
+//! The first two passes have turned each row of the file into a *record*, with a client, an
+//! operation, a value and times. A record is an invocation (`Begin`), a completion (`End`), or a
+//! whole operation (`Whole`). The last pass needs the pairs, because it decides an operation's
+//! outcome from both its argument and its response.
+//!
+//! Before the pairing, [`times`] gives all times one unit, and [`missing`] fills in the starts,
+//! ends and clients that the file leaves out.
 
 use rustc_hash::FxHashMap;
 
@@ -20,7 +27,8 @@ pub(super) struct PairedRecords {
     pub(super) begins: Vec<Option<usize>>,
     /// True if each record is a whole operation, rather than an invocation or a completion.
     pub(super) are_whole: bool,
-    /// True if clients were made up, because no record names one.
+    /// True if the file names no clients and has no separate invocations. Its calls may then
+    /// overlap in any way, so the import makes up as many clients as that needs.
     pub(super) has_made_up: bool,
 }
 
@@ -39,10 +47,13 @@ pub(super) fn pair_records(
         return Err(place.expected(expected));
     }
     let are_whole = first.is_some();
-    // With invocations but no clients, all records count as one client's, so no clients are made
-    // up.
+    // A file with invocations but no clients counts as the log of a single client, so it needs no
+    // made-up ones.
     let has_made_up = lack_clients(&records) && !records.iter().any(is_begin);
 
+    // Go's `omitempty` leaves out a duration of 0, so restore those. Such a call may also have
+    // never ended, which may need a question to the user. `words` interprets the calls' status
+    // fields.
     let question = parsed.zeros.fill_durations(&mut records, &mut parsed.words);
     question.into_iter().for_each(|it| history.ask(it));
     let notes = times::settle(&mut records, are_whole, parsed)?;
@@ -50,6 +61,8 @@ pub(super) fn pair_records(
         missing::complete_calls(&mut records, parsed, history)?;
     } else {
         missing::complete_events(&mut records, parsed, history)?;
+        // With `--order time`, the lines may be in any order, but pairing needs each client's in
+        // order.
         if parsed.words.meanings.order == Some(RealOrder::Times) {
             events::sort_mixed_lines(&mut records)?;
         }
@@ -78,6 +91,7 @@ pub(super) fn pair_records(
     })
 }
 
+/// Computes `PairedRecords::begins`. A completion belongs to the open invocation of its client.
 pub(super) fn find_begins(records: &[OpRecord]) -> Vec<Option<usize>> {
     let mut open: FxHashMap<Option<Process>, usize> = FxHashMap::default();
     let begin = |(place, record): (usize, &OpRecord)| match record.part {
