@@ -1,9 +1,12 @@
 //! The faults in a history, each with its start and end.
 //!
 //! Tribunal's nemesis records each fault twice, with the same number: before it is installed, and
-//! when it is over. Other tools have no such number, but some of Jepsen's names begin a fault and
-//! others end it. Other names are paired if they alternate, as `partition` and `heal` do. Every
-//! remaining event is a fault without a duration.
+//! when it is over. Other tools have no such number, so their events are paired by their names:
+//!
+//! 1. Jepsen's nemeses have fixed pairs: `start` and `stop`, `start-X` and `stop-X`, `pause` and
+//!    `resume`, and `kill` and `start`. So `start` can both begin a fault and end one.
+//! 2. Other names are paired if they alternate, as `partition` and `heal` do.
+//! 3. Every remaining event is a fault without a duration.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,20 +79,25 @@ fn numbered_span<'a>(events: &[&'a Event]) -> Option<FaultSpan<'a>> {
 }
 
 /// Builds faults from the unnumbered events of other tools, by Jepsen's names for start and end.
+///
+/// Jepsen records everything twice: the request, and its completion. So `kill kill start start` is
+/// one fault, from the first event to the last.
 fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'a>> {
     let mut faults: Vec<FaultSpan<'a>> = Vec::new();
-    // The latest fault that each name ends.
-    let mut ended_by: BTreeMap<String, usize> = BTreeMap::new();
+    // For a name such as `resume`, the position in `faults` of the latest fault that it ends.
+    let mut latest_by_end: BTreeMap<String, usize> = BTreeMap::new();
     let mut last_name = "";
     for event in events {
-        // Jepsen records everything twice: the request, and its completion.
+        // An event may end an open fault. Its completion then moves that end.
         let is_completion = std::mem::replace(&mut last_name, &event.f) == event.f;
-        if let Some(&place) = ended_by.get(&event.f)
+        if let Some(&place) = latest_by_end.get(&event.f)
             && (faults[place].last.is_none() || is_completion)
         {
             faults[place].last = Some(event);
             continue;
         }
+
+        // Otherwise it begins a fault, unless one of its kind is already open.
         let end = end_of(&event.f);
         let span = FaultSpan {
             first: event,
@@ -97,14 +105,13 @@ fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'
             is_moment: end.is_none(),
             words: Vec::from_iter(Some(&event.value).filter(|value| **value != Value::Null)),
         };
-        // A fault that is already open is not begun again.
-        let begun = end.as_ref().and_then(|end| ended_by.get(end));
-        match begun.filter(|&&place| faults[place].last.is_none()) {
-            // The completion has the result.
+        let latest_of_kind = end.as_ref().and_then(|end| latest_by_end.get(end));
+        match latest_of_kind.filter(|&&place| faults[place].last.is_none()) {
+            // Often the request has no value, and only its completion says which nodes were hit.
             Some(&place) if faults[place].words.is_empty() => faults[place].words = span.words,
             Some(_) => {}
             None => {
-                ended_by.extend(end.map(|end| (end, faults.len())));
+                latest_by_end.extend(end.map(|end| (end, faults.len())));
                 faults.push(span);
             }
         }
@@ -114,16 +121,17 @@ fn jepsen_faults<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<FaultSpan<'
 
 /// Returns true if `names` has the name that Jepsen's nemeses pair with `name`.
 fn has_partner(name: &str, names: &BTreeSet<&str>) -> bool {
+    let has_its_end = end_of(name).is_some_and(|end| names.contains(end.as_str()));
+
+    // The names that `name` might end. For `stop-X`, that is `start-X`.
     let beginnings = [
         "start",
         "kill",
         "pause",
         &name.replacen("stop-", "start-", 1),
     ];
-    end_of(name).is_some_and(|end| names.contains(end.as_str()))
-        || beginnings
-            .iter()
-            .any(|it| names.contains(it) && end_of(it).as_deref() == Some(name))
+    let is_its_beginning = |it: &&str| names.contains(*it) && end_of(it).as_deref() == Some(name);
+    has_its_end || beginnings.iter().any(is_its_beginning)
 }
 
 /// Pairs events into faults if they alternate between names that only begin a fault and names that

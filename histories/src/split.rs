@@ -15,23 +15,34 @@ const PARTS_MAX: usize = 5_000_000;
 /// One part of an operation: its name, its key and its response.
 type OpPart = (&'static str, Option<Value>, Value);
 
-/// Replaces each operation by the parts that `parts` returns for it, if any. The parts are
-/// concurrent, unless `parts` also returns true. Then the first part spans the whole operation, and
-/// the others follow it one by one at the operation's end.
+/// The times at which the parts of an operation take place.
+#[derive(Clone, Copy, PartialEq)]
+enum Timing {
+    /// Each part spans the whole operation.
+    Concurrent,
+    /// The first part spans the whole operation, and the others follow it one by one at the
+    /// operation's end. That rules out some valid orders, so it is only for an operation that is
+    /// already known to be wrong.
+    InOrder,
+}
+
+/// Replaces each operation by the parts that `parts` returns for its invocation and its completion,
+/// if any.
 fn replace(
     history: &mut History,
-    parts: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, bool)>,
+    parts: impl Fn(&Event, Option<&Event>) -> Option<(Vec<OpPart>, Timing)>,
 ) -> Result<(), HistoryError> {
-    let first = match history.client_events().map(|it| it.process).max() {
+    let first_new_process = match history.client_events().map(|it| it.process).max() {
         Some(Process::Client(number)) => number.saturating_add(1),
         _ => 0,
     };
-    let mut next = first;
+    let mut next_process = first_new_process;
+    // For the position of each replaced event, the events that take its place.
     let mut replaced: HashMap<usize, Vec<Event>> = HashMap::new();
     for Pair { invoked, completed } in history.pairs()? {
         let (begun, ended) = (invoked as usize, completed.map(|at| at as usize));
         let (begin, end) = (&history.events[begun], ended.map(|at| &history.events[at]));
-        let Some((parts, is_in_order)) = parts(begin, end) else {
+        let Some((parts, timing)) = parts(begin, end) else {
             continue;
         };
         replaced.extend([begun].into_iter().chain(ended).map(|at| (at, Vec::new())));
@@ -41,9 +52,9 @@ fn replace(
             if let (1.., Process::Client(client)) = (number, process) {
                 let name = history.clients.get(&client).cloned();
                 let name = name.unwrap_or(client.to_string());
-                history.clients.insert(next, name);
-                process = Process::Client(next);
-                next += 1;
+                history.clients.insert(next_process, name);
+                process = Process::Client(next_process);
+                next_process += 1;
             }
             let part = |of: &Event, kind, value| Event {
                 process,
@@ -53,8 +64,8 @@ fn replace(
                 value,
                 ..of.clone()
             };
-            // In order or not, the first part begins when the operation did.
-            let at = ended.filter(|_| is_in_order && number > 0).unwrap_or(begun);
+            let begins_at_end = timing == Timing::InOrder && number > 0;
+            let at = ended.filter(|_| begins_at_end).unwrap_or(begun);
             let invocation = part(&history.events[at], Kind::Invoke, Value::Null);
             replaced.entry(at).or_default().push(invocation);
             if let Some((at, end)) = ended.zip(end) {
@@ -62,7 +73,7 @@ fn replace(
                 replaced.entry(at).or_default().push(completion);
             }
         }
-        if next - first > PARTS_MAX as u64 {
+        if next_process - first_new_process > PARTS_MAX as u64 {
             let expected = format!("at most {PARTS_MAX} elements or keys in operations on several");
             return Err(history.malformed_at(begun, expected));
         }
@@ -77,14 +88,15 @@ fn replace(
     Ok(())
 }
 
-/// Splits dequeues that return several elements, unless lists are enqueued.
+/// Splits dequeues that return several elements. Does nothing if lists are enqueued, because a
+/// dequeued list may then be a single element.
 pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
-    let lengths = |f| {
+    let longest_list = |f| {
         let events = history.events.iter().filter(move |it| it.f == f);
         let lists = events.filter_map(|it| it.value.as_list());
         lists.map(<[_]>::len).max()
     };
-    let (None, Some(longest)) = (lengths("enqueue"), lengths("dequeue")) else {
+    let (None, Some(longest)) = (longest_list("enqueue"), longest_list("dequeue")) else {
         return Ok(());
     };
     let operations = history.operations()?;
@@ -99,10 +111,10 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
             // A dequeue of unknown outcome may have taken a whole batch.
             None => vec![Value::Null; longest.max(1)],
         };
-        // Concurrent parts would hide that the batch is in the wrong order, so such a batch is
-        // split into ordered parts. A batch is reversed if the enqueue of an element completed
-        // before the enqueue of an earlier element of the batch began. That is certain only if no
-        // value was enqueued twice.
+        // Suppose that the enqueue of 1 completed before that of 2 began, and a dequeue returns
+        // `[2, 1]`. This batch is *reversed*, which is a violation. Concurrent parts would hide it,
+        // so such a batch gets ordered parts. The enqueue of an element is certain only if no value
+        // was enqueued twice.
         let mut latest = 0;
         let is_reversed = elements.iter().filter_map(|it| enqueued.get(it)).any(|it| {
             latest = latest.max(it.invoked);
@@ -110,7 +122,11 @@ pub fn split_batches(history: &mut History) -> Result<(), HistoryError> {
         });
         let part = |element| ("dequeue", begin.key.clone(), element);
         let parts = elements.into_iter().map(part).collect();
-        Some((parts, is_reversed && are_unique))
+        let timing = match is_reversed && are_unique {
+            true => Timing::InOrder,
+            false => Timing::Concurrent,
+        };
+        Some((parts, timing))
     })?;
     let warning = "a dequeue of several elements was checked element by element, not as one step";
     history.warnings.push(warning.to_owned());
@@ -143,9 +159,11 @@ pub(crate) fn split_whole_store(history: &mut History) -> Result<(), HistoryErro
         let all = keys.iter().cloned().chain(others.map(Value::Text));
         let value = |key: &Value| found?.get(&key.to_text()).cloned();
         let part = |key: Value| (f, Some(key.clone()), value(&key).unwrap_or_default());
-        Some((all.map(part).collect(), false))
+        Some((all.map(part).collect(), Timing::Concurrent))
     })?;
-    // A key that `get_all` does not list is certainly absent, so a read of nil is unambiguous.
+    // A key that `get_all` does not list has become a read of nil. This flag records that the file
+    // can say "nothing was found", so that the user is not asked whether nil means an unknown
+    // result instead.
     history.says_nothing = true;
     let warning = "operations on all keys were checked key by key, not as one step";
     history.warnings.push(warning.to_owned());

@@ -1,7 +1,18 @@
-//! Builds the questions that Tribunal asks when a file has several possible readings.
+//! Builds the questions for the user when a log of another tool cannot be imported without help.
 //!
-//! Each question is returned as the error `Ambiguous`, with the answers that the user can choose
-//! from. A function that finds nothing to ask returns `Ok`.
+//! The import knows the usual names of fields. A field with any other name is *ignored*. If
+//! something essential is then missing, an ignored field probably holds it:
+//!
+//! ```text
+//! {"op": "write", "paid_in": 7, "start": 1, "end": 2}
+//!
+//! question:  no write has a value; is it in one of these fields: paid_in …?
+//! answers:   --field paid_in=value
+//!            --field paid_in=none
+//! ```
+//!
+//! Each question is returned as the error `Ambiguous`, with its answers. A function that finds
+//! nothing to ask returns `Ok`. A `Column` holds the values of one ignored field in all records.
 
 use super::fields::{IgnoredFields, OpRecord};
 use super::ignored::{Column, columns};
@@ -24,13 +35,14 @@ pub(super) fn abbreviate(value: &Value) -> String {
     truncate(&value.to_string()).to_owned()
 }
 
-/// Asks which outcome a word means: ok, fail or info.
-pub(super) fn ask_outcome<T>(place: Position, of: &str, word: &str) -> ParseResult<T> {
+/// Asks which outcome a word means: ok, fail or info. `lead_in` is the beginning of the question,
+/// which says where the word was found.
+pub(super) fn ask_outcome<T>(place: Position, lead_in: &str, word: &str) -> ParseResult<T> {
     let brief = truncate(word);
     let kinds = [Kind::Ok, Kind::Fail, Kind::Info];
     let answers = kinds.map(|kind| Choice::Outcome(brief.to_owned(), kind).into());
     let question = format!(
-        "{of} `{brief}`; does this mean that the operation took effect (ok), that it never did \
+        "{lead_in} `{brief}`; does this mean that the operation took effect (ok), that it never did \
          (fail), or that its outcome is unknown (info)?"
     );
     Err(Ambiguous(place, question, answers.into()))
@@ -38,6 +50,7 @@ pub(super) fn ask_outcome<T>(place: Position, of: &str, word: &str) -> ParseResu
 
 /// Asks what the operations do whose names are numbers, or true and false.
 pub(super) fn ask_operations<T>(place: Position, names: &[String]) -> ParseResult<T> {
+    // Each list is one answer, with a meaning for each name.
     let all: &[&[&str]] = match names.len() {
         1 => &[&["read"], &["write"], &["cas"], &["append"]],
         2 => &[&["read", "write"], &["write", "read"]],
@@ -89,13 +102,14 @@ fn ask_which(place: Position, question: &str, names: &[&str], meaning: &str) -> 
 pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> ParseResult<()> {
     let mut fields = columns(records);
     let is_of_f = |(at, _): &(usize, &Value)| records[*at].f == f;
-    // `F.answer` is not a field of the file. It stands for a response of the operation `F` that is
-    // not checked.
+    // The import itself adds a pseudo-field such as `delete.answer`, for responses that it does not
+    // check. That is not a field of the file, so do not offer it.
     let may_hold = |it: &Column| it.cells.iter().any(is_of_f) && !it.name.ends_with(".answer");
     fields.retain(|it| objects::is_known(f) && may_hold(it));
     // A field that other operations lack is more likely.
     fields.sort_by_key(|it| it.cells.len() == records.len());
-    let (what, known) = match objects::is_query(f) {
+    // The missing thing in words, and as `--field` calls it.
+    let (what, meaning) = match objects::is_query(f) {
         true => ("a response", "result"),
         false => ("a value", "value"),
     };
@@ -103,7 +117,7 @@ pub(super) fn ask_for_value(records: &[OpRecord], f: &str, place: Position) -> P
     let shown = shown.join(", ");
     let question = format!("no {f} has {what}; is it in one of these fields: {shown}?");
     let names: Vec<&str> = fields.iter().map(|it| it.name).collect();
-    ask_which(place, &question, &names, known)
+    ask_which(place, &question, &names, meaning)
 }
 
 /// Returns the names of the fields that fit; only the likely ones, if there are any.
@@ -176,7 +190,10 @@ pub(super) fn ask_for_clients(records: &[OpRecord], place: Position) -> ParseRes
 pub(super) fn client_fields(records: &[OpRecord]) -> Vec<&str> {
     let is_likely = |it: &Column| synonyms::matches("client", "field", it.name);
     let mut fields = columns(records);
-    fields.retain(|it| it.has_names() && (is_likely(it) || it.values.len() > 1 && it.repeats()));
+    // There are several clients, and each makes several calls. `values` are the distinct values.
+    let varies_like_clients = |it: &Column| it.values.len() > 1 && it.repeats();
+    // `has_names` means that all values are texts or whole numbers.
+    fields.retain(|it| it.has_names() && (is_likely(it) || varies_like_clients(it)));
     fields.sort_by_key(|it| !is_likely(it));
     fields.iter().map(|it| it.name).collect()
 }

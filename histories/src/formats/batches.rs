@@ -1,24 +1,28 @@
-//! Imports a long file of registers in batches, to save memory. Each batch goes through the passes
-//! of [`import`], which turn rows into operations. It is then *packed*: its events are stored in a
-//! compact form. The *outline* is the rest of the history: its header, notes and faults.
+//! Imports another tool's long log of registers in batches, to save memory.
 //!
-//! The first batch decides what the fields mean. Each later batch must lead to the same
-//! [`Decisions`]. If it does not, or if a record needs the whole file, as a retry does, the file is
-//! not packed. It is then read whole, so batches never change an event. In this module, `None`
-//! means "read the file whole instead".
+//! The usual [`import`] holds all records of a file at once, because it infers their meaning from
+//! the whole file. A *record* is one row: an invocation, a completion, or a whole operation. Here,
+//! each batch of records goes through the same passes, and is then *packed*: its events are stored
+//! in a compact form. The *outline* is the rest of the history: its header, notes and faults.
 //!
-//! Questions about ignored fields are based on a random `sample` of the operations. The most
-//! important of those fields is a *condition*: the value that a write must find in order to
-//! succeed.
+//! The result must be the same as without batches. So the first batch decides what the fields mean,
+//! and each later batch must lead to the same [`Decisions`]. That fails if a later record has a
+//! plain value among `[key value]` pairs, for example. This module then gives up by returning
+//! `None`, and the file is read again as a whole.
 //!
-//! So a long history of registers is never in memory all at once, unless it is a log with:
+//! This module also gives up wherever the meaning of a record may depend on records far away:
 //!
-//! - later records that change the meaning of the first batch, such as a plain value among `[key value]` pairs;
-//! - ids of requests on retries or on repeated lines, expiring keys, or lists or encoded responses as values;
-//! - zeros or `false` that are left out;
-//! - times without dates, missing starts, or a client whose time jumps back;
-//! - one line for each call, and also faults;
-//! - a field that may be a condition, and that the `sample` has missed.
+//! - The id of a request comes again, on a retry or on a repeated line.
+//! - Keys expire, or values are lists, or responses seem to be encoded.
+//! - The recorder seems to leave out fields that are 0 or `false`, which other records must
+//!   confirm.
+//! - Times must be repaired from other records: dates or starts are missing, or a clock jumps back.
+//! - The file has one line for each call, and also faults.
+//!
+//! The import ignores fields whose names it does not know. If such a field looks important, the
+//! history gets a *question* for the user. These questions are based on a random `sample` of the
+//! operations. The most important kind of field is a *condition*: the value that a write must find
+//! in order to succeed. If the sample has missed a possible condition, this module gives up too.
 
 mod pending;
 mod sample;
@@ -52,6 +56,7 @@ pub(super) const BATCH_RECORDS: usize = 1024;
 /// The conclusions that the passes draw from many records together.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct Decisions {
+    /// True if the file uses Jepsen's own terms, such as `:invoke`.
     pub(super) is_jepsens: bool,
     /// True if values are `[key value]`.
     pub(super) has_tuples: bool,
@@ -63,10 +68,14 @@ pub(super) struct Decisions {
     pub(super) lacks_ends: bool,
     /// `(zero, divisor)`: an event's time is the file's time minus `zero`, divided by `divisor`.
     pub(super) time_scale: (RawTime, RawTime),
+    /// The unit of the durations, if the file has any.
     pub(super) duration_scale: Option<DurationScale>,
+    /// The time that was added to each call because its duration is rounded.
     pub(super) slack: Slack,
-    /// A step of the clock that may also be the pace of the calls, or 0.
+    /// A step by which all times differ, or 0. The clock may be that coarse, or the calls may just
+    /// have come at that pace.
     pub(super) suspected_step: RawTime,
+    /// The file's conventions for responses.
     pub(super) answers: AnswerRules,
 }
 
@@ -134,10 +143,11 @@ struct Batches {
     conditions: FxHashSet<String>,
     /// The decisions of the first batch, which all others must match.
     decisions: Option<Decisions>,
+    /// True if the operations have keys. `None` until the first operation has decided that.
     has_keys: Option<bool>,
-    /// True if a read has returned a value. The next field is true if one returned a value exactly
-    /// as it was written.
+    /// True if a read has returned a value.
     has_answer: bool,
+    /// True if a read has returned a value exactly as it was written.
     has_written_answer: bool,
     /// The ways in which writes and reads print fractions, such as `1.0` or `1`.
     fractions: FractionHabits,
@@ -178,9 +188,9 @@ impl Batches {
         }
         let new = &mut self.parsed.records[self.split..];
         self.split += new.len();
-        // `false`: the values are not transactions.
+        let are_transactions = false;
         new.iter_mut()
-            .all(|record| keys::split_record(record, false))
+            .all(|record| keys::split_record(record, are_transactions))
     }
 
     /// Packs the records that were read since the last batch.
@@ -204,8 +214,8 @@ impl Batches {
         self.pack_records(pairs, carried)?;
 
         // Give up early on a workload other than registers, so that the file is not read twice.
-        if is_first {
-            self.guess_workload()?;
+        if is_first && self.guess_workload().is_none() {
+            return None;
         }
         Some(())
     }
@@ -221,15 +231,16 @@ impl Batches {
         let mut pairs = pairs::pair_records(parsed, outline).ok()?;
         outcome::resolve_outcomes(&mut pairs, parsed, outline).ok()?;
 
-        // `lifetime` is set if keys expire, and `has_rows` if keys are the numbers of a table's
-        // rows.
-        let needs_whole_file = parsed.lifetime.is_some()
-            || parsed.has_rows
+        let keys_expire = parsed.lifetime.is_some();
+        let keys_are_row_numbers = parsed.has_rows;
+        let has_events_without_clients = lacks_clients && !pairs.are_whole;
+        let needs_whole_file = keys_expire
+            || keys_are_row_numbers
             || parsed.omitted_false.is_suspected()
             || parsed.zeros.are_suspected
             || parsed.clock.lacks_dates
             || parsed.decisions.lacks_ends
-            || lacks_clients && !pairs.are_whole;
+            || has_events_without_clients;
         if needs_whole_file {
             return None;
         }
@@ -248,11 +259,12 @@ impl Batches {
         self.sample.add(pairs, self.remarked.len() > known_before);
     }
 
-    /// Asks about the ignored fields of the whole file.
+    /// Adds the warnings and questions that can be decided only at the end of the file.
     fn add_questions(&mut self) -> Option<()> {
         let pairs = std::mem::take(&mut self.sample).into_pairs(&self.parsed.decisions);
         let outline = &mut self.packer.outline;
-        // A mark is a flag `--outcome NAME:VALUE=…`. Look for marks that apply to no record.
+        // A *mark* is a flag `--outcome NAME:VALUE=…`. Look for marks that have applied to no
+        // record of the whole file.
         let about_marks = self.parsed.mark_usage.check(&self.parsed.words.meanings);
         outline.warnings.extend(about_marks.ok()?);
         import::ask_about_fields(&pairs, &self.parsed, outline);
@@ -270,6 +282,8 @@ impl Batches {
     fn pack_records(&mut self, mut pairs: PairedRecords, carried: usize) -> Option<()> {
         let mut has_ended = vec![false; pairs.records.len()];
         for (record, begin) in pairs.records.iter_mut().zip(&pairs.begins).skip(carried) {
+            // Faults can be packed only among single events. Among whole operations, a fault fails
+            // `stands_alone` below.
             if record.is_nemesis() && !pairs.are_whole {
                 self.pending
                     .add_fault(std::mem::take(record), &mut self.packer);
@@ -328,24 +342,31 @@ impl Batches {
                 .insert(FxBuildHasher.hash_one((record.client, id))),
             _ => false,
         };
-        !is_retry && extras.replayed != Some(true) && extras.transaction.is_none()
+        // The store may also report that it had executed this request before.
+        let was_executed_before = extras.replayed == Some(true);
+        !is_retry && !was_executed_before && extras.transaction.is_none()
     }
 
-    /// Returns a history with the header, and with one invocation of each operation under its usual
-    /// name. The values are plain, so they play no part in the guess.
+    /// Guesses the workload from the names of the operations, and gives up unless it is one of
+    /// registers. The usual guess needs a history, so this makes up a tiny one, with one invocation
+    /// for each name. Returns that history, which then has the header and the usual names.
+    ///
+    /// Packed values are never lists, so they would play no part in the guess.
     fn guess_workload(&mut self) -> Option<History> {
         let mut guessed = History::default();
         for (f, index) in self.packer.functions_mut().iter().zip(0..) {
             let mut event = Event::new(Process::Client(index), Kind::Invoke, f, Value::Null);
             event.index = index;
-            if self.has_keys? {
+            let has_keys = self.has_keys?;
+            if has_keys {
                 event.key = Some(Value::Int(0));
             }
             guessed.push(event, Source::default());
         }
 
         split::split_whole_store(&mut guessed).ok()?;
-        workload::guess(&mut guessed, self.parsed.named);
+        let object_named_by_fields = self.parsed.named;
+        workload::guess(&mut guessed, object_named_by_fields);
         if !matches!(&*guessed.header.workload, "register" | "kv") || !guessed.warnings.is_empty() {
             return None;
         }
@@ -358,15 +379,16 @@ impl Batches {
         notes_on_rows: Vec<String>,
         warnings_on_rows: Vec<String>,
     ) -> Option<Packer> {
-        // A file that fits into a single batch is not packed.
-        self.decisions?;
-        if !self.split_new_records() {
+        // A short file is not worth packing.
+        let fits_one_batch = self.decisions.is_none();
+        if fits_one_batch || !self.split_new_records() {
             return None;
         }
         self.add_batch()?;
         // If no read returns a value exactly as it was written, or reads print fractions
         // differently, responses may be encoded. Decoding them needs the whole file.
-        let may_be_encoded = self.has_answer && !self.has_written_answer || self.fractions.differ();
+        let no_read_matches = self.has_answer && !self.has_written_answer;
+        let may_be_encoded = no_read_matches || self.fractions.differ();
         if may_be_encoded && !self.parsed.words.meanings.is_literal {
             return None;
         }
@@ -382,7 +404,9 @@ impl Batches {
             *f = event.f;
         }
         let outline = &mut packer.outline;
+        // The indices and times as the file writes them, for reports.
         outline.spellings = Some(self.parsed.take_spellings());
+        // The guessed workload, and the reason for that guess.
         outline.header = guessed.header;
         outline.because = guessed.because;
         outline.notes.extend(guessed.notes);

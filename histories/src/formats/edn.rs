@@ -3,9 +3,15 @@
 //!
 //! A keyword becomes a text with its name, and a set becomes a sorted list. Fractions and large
 //! numbers become texts by default. The keys of a map are texts, keywords and whole numbers. A
-//! tagged value becomes the value after its tag; [`dispatch`] has the exceptions. Characters,
-//! symbols and objects that print no content are not values. The first of them is kept in
-//! `invalid`, and the reader of the field refuses or ignores it.
+//! tagged value becomes the value after its tag; [`dispatch`] has the exceptions.
+//!
+//! Jepsen's operations, such as `{:process 0, :type :invoke}`, are read as *rows* of fields. A
+//! field has a number instead of its name: the position of that name in `names`, a list for the
+//! whole file.
+//!
+//! Characters, symbols and objects that print no content are *invalid* as values. That is no error
+//! yet, because the field may not matter. The field just records its first invalid part, and the
+//! import later refuses or ignores it.
 
 mod dispatch;
 
@@ -24,6 +30,7 @@ pub(super) struct EdnReader<R> {
     /// The emptied vector of an earlier row, whose memory the next row reuses.
     spare_fields: Vec<RawField>,
     depth: usize,
+    /// The first invalid part of the value that is being read.
     invalid: Option<Invalid>,
     outer: EdnContainer,
     keeps_numbers: bool,
@@ -244,8 +251,10 @@ impl<R: Read> EdnReader<R> {
             match source.next()? {
                 Some(b'"') => return Ok(bytes),
                 Some(b'\\') => {
-                    // The empty text says that a slash cannot be escaped, unlike in JSON.
-                    bytes.extend(source.read_escape("")?.encode_utf8(&mut [0; 4]).bytes())
+                    // JSON also allows `\/`, but EDN does not.
+                    let further_escapes = "";
+                    let letter = source.read_escape(further_escapes)?;
+                    bytes.extend(letter.encode_utf8(&mut [0; 4]).bytes())
                 }
                 Some(byte) => bytes.push(byte),
                 None => {
@@ -301,14 +310,15 @@ impl<R: Read> EdnReader<R> {
 
     /// Skips a value, even an invalid one.
     fn discard(&mut self) -> ParseResult<()> {
-        let odd = self.invalid.take();
+        let invalid_before = self.invalid.take();
         self.next_value()?;
-        self.invalid = odd;
+        self.invalid = invalid_before;
         Ok(())
     }
 
-    /// Reads the next field's name, and returns its number, which is often `probable`. Returns
-    /// `None` at the end of the row.
+    /// Reads the next field's name, and returns its number. Returns `None` at the end of the row.
+    /// Rows usually have the same fields in the same order, so the number `probable` is tried
+    /// first.
     #[inline]
     fn read_name(
         &mut self,
@@ -330,7 +340,8 @@ impl<R: Read> EdnReader<R> {
             }
             _ if self.source.eat(b'}')? => return Ok(None),
             _ if self.source.eat(b'"')? => self.read_string(self.source.place())?,
-            // No known field has such a name, so it is read as empty.
+            // A key that is a number or a list cannot be a known field. Skip it, and call the field
+            // "".
             Some(b'0'..=b'9' | b'-' | b'[') => self.discard().map(|()| b"")?,
             // After a torn line, this is the next operation, or the rest of a word.
             _ => {
@@ -355,8 +366,12 @@ impl<R: Read> EdnReader<R> {
     }
 
     /// Replaces an invalid value of an `:info` or a `:fail` with nil. That value is not a response,
-    /// so it may be anything, such as an exception. The invocation has the argument.
-    fn drop_odd_answer(&mut self, fields: &mut [RawField], names: &[String]) {
+    /// so it may be anything, such as an exception, and the invocation has the argument.
+    ///
+    /// A file without invocations has a row for each whole operation. The value is then the only
+    /// copy of the argument, and must stay. So this also notes the file's first invocation.
+    fn drop_invalid_answer(&mut self, fields: &mut [RawField], names: &[String]) {
+        // Most rows have nothing to note or to drop, so do not look up their type.
         if self.has_invocations && fields.iter().all(|field| field.invalid.is_none()) {
             return;
         }
@@ -393,7 +408,7 @@ impl<R: Read> EdnReader<R> {
         while let Some(name) = self.read_name(names, fields.len(), place)? {
             fields.push(self.read_field(name)?);
         }
-        self.drop_odd_answer(&mut fields, names);
+        self.drop_invalid_answer(&mut fields, names);
 
         let row = RawRow { place, fields };
         refuse_repeated_field(&row, names)?;
@@ -529,7 +544,7 @@ mod tests {
             Ok(value) => Ok((
                 value,
                 edn.invalid
-                    .map(|odd| format!("{}: {}", odd.0.column, odd.1)),
+                    .map(|invalid_part| format!("{}: {}", invalid_part.0.column, invalid_part.1)),
             )),
             Err(ParseError::At(place, expected) | ParseError::Ambiguous(place, expected, _)) => {
                 Err(format!("{}:{}: {expected}", place.line, place.column))
@@ -585,7 +600,7 @@ mod tests {
 
     #[test]
     fn an_unsupported_value_is_named_with_its_column() {
-        let odd = |text: &str| read(text).expect("it can be read").1.expect("it is odd");
+        let invalid_part = |text: &str| read(text).expect("it can be read").1.expect("it is odd");
         for (text, found) in [
             ("[1 2e5]", "4: the number 2e5"),
             ("1/2", "1: the number 1/2"),
@@ -609,7 +624,7 @@ mod tests {
             ("{[1] 2}", "2: [1] as a key"),
             ("{:a 1 \"a\" 2}", "7: the key a twice"),
         ] {
-            let said = odd(text);
+            let said = invalid_part(text);
             let (place, _) = found.split_once(": ").expect("two parts");
             let kept = said.split_once("found ").expect("what was found").1;
             assert_eq!(format!("{place}: {kept}"), found);

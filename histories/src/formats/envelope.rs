@@ -16,11 +16,13 @@ use crate::{decompress, synonyms};
 /// Returns the text in the envelope of a line, if it has one. If that text is a JSON object, the
 /// rest of the envelope becomes its field `log`, because it may say something about the operation.
 fn contents(line: &str) -> Option<String> {
-    // A line may have two prefixes.
-    let (text, rest) = match after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest)) {
+    // A line that has passed through two collectors has two prefixes.
+    let after_prefixes = after_prefix(line).map(|rest| after_prefix(rest).unwrap_or(rest));
+    let (text, envelope) = match after_prefixes {
         Some(text) => {
-            // The digits of a prefix are a time, or the number of a container. Remove them, so that
-            // they do not make the field `log` differ between lines.
+            // The digits of a prefix are a time, or the number of a container. Remove them. The
+            // import examines unknown fields such as `log`, and may ask the user about one whose
+            // values vary.
             let prefix = line[..line.len() - text.len()].replace(char::is_numeric, "");
             (text.to_owned(), serde_json::Value::String(prefix))
         }
@@ -37,21 +39,30 @@ fn contents(line: &str) -> Option<String> {
     // The header of Tribunal's own format, which has `format`, allows no further field.
     let is_record = text.starts_with("{\"") && !text.contains("\"format\"");
     match text.strip_suffix('}') {
-        Some(record) if is_record => Some(format!("{record},\"log\":{rest}}}")),
+        Some(record) if is_record => Some(format!("{record},\"log\":{envelope}}}")),
         _ => Some(text),
     }
+}
+
+/// Returns whether the text before an object is itself part of the data, and so no logger's prefix.
+fn is_data(before: &str) -> bool {
+    // An EDN comment, tag or list: `; note {…}`, `#my/op {…}`, `(1 {…}`.
+    let is_edn_form = before.trim_start().starts_with([';', '#', '(']);
+    // The object is nested in JSON, as in `{"value": {…}`, or the file is binary.
+    let is_json_or_binary = || before.contains(['{', '"', '\0']);
+    // A keyword, as in Jepsen's log: `0 :ok :read {…}`.
+    let has_keyword = || before.contains(" :") || before.contains("\t:");
+    // The object is inside a list, unlike after `[INFO]`.
+    let is_in_list = || before.matches('[').count() != before.matches(']').count();
+    is_edn_form || is_json_or_binary() || has_keyword() || is_in_list()
 }
 
 /// Returns the rest of a line after a logger's prefix, if it has one.
 fn after_prefix(line: &str) -> Option<&str> {
     // Before an object, a prefix may be anything but JSON or EDN: a time and a level, say.
     let (before, object) = line.split_at(line.find(" {").unwrap_or(line.len()));
-    let is_data = before.trim_start().starts_with([';', '#', '('])
-        || before.contains(['{', '"', '\0'])
-        || before.contains(" :")
-        || before.contains("\t:")
-        || before.matches('[').count() != before.matches(']').count();
-    if object.ends_with('}') && object.contains(':') && !is_data && !before.trim().is_empty() {
+    let has_object = object.ends_with('}') && object.contains(':');
+    if has_object && !is_data(before) && !before.trim().is_empty() {
         return Some(&object[1..]);
     }
     // Otherwise, look for `name | ` or `[pod/name] `. More bars mean a table.
@@ -68,9 +79,12 @@ fn after_prefix(line: &str) -> Option<&str> {
 /// Returns the contents of the envelopes at the beginning of a file, if they contain records.
 pub(super) fn sniff(start: &[u8]) -> Option<String> {
     let start = String::from_utf8_lossy(start);
-    // Jepsen's log has many lines before its first operation, so the beginning may have none.
-    // Return a made-up operation, from which `Format::guess` recognises the format.
-    if start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen") {
+    // Jepsen can write its log as JSON, with each line in an envelope. That log has many lines
+    // before its first operation, so the beginning may have none. Return a made-up operation, from
+    // which `Format::guess` recognises Jepsen's log.
+    let is_jepsens_json_log =
+        start.starts_with('{') && start.contains("\"logger_name\":") && start.contains("\"jepsen");
+    if is_jepsens_json_log {
         return Some("0 :invoke".to_owned());
     }
     let (mut inner, mut bare) = (Vec::new(), Vec::new());

@@ -1,8 +1,21 @@
-//! Pass 2 of the import: gives each field of a row a *role* by its name, such as client or key, and
-//! builds the row's record of an operation from those roles.
+//! Interprets the rows of another tool's log, whose fields can have any names.
+//!
+//! This is the second pass of the import. The first has parsed the file into *rows* of named
+//! fields. This pass gives each field a *role* by its name, and builds a *record* from those roles.
+//! Later passes pair invocations with completions, and decide the outcomes.
+//!
+//! ```text
+//! row     {"clientId": 3, "op": "put", "key": "a", "val": 7, "t0": 10, "t1": 15, "zone": "eu"}
+//! roles    Client         Op           Key         Value     Start     End       Unknown
+//! record  client 3 puts 7 under "a", from 10 to 15; the field `zone` is ignored
+//! ```
+//!
+//! `RecordSet::add_row` does this for one row, and `RecordSet::finish` runs the steps that need all
+//! records.
 //!
 //! Jepsen's own names come first. If one of them is missing, a synonym from `words.txt` is
-//! accepted. `clientId`, `client_id` and `Client ID` are the same name.
+//! accepted. `clientId`, `client_id` and `Client ID` are the same name. The user can also *declare*
+//! a role with `--field NAME=ROLE`. Such flags are the `Meanings`.
 
 mod accounts;
 mod file_clients;
@@ -124,29 +137,10 @@ impl Field {
     /// Returns the role of a field with this name, if the name is known.
     pub(super) fn named(name: &str) -> Option<Field> {
         let plain = normalize(name);
-        let known = |name: &str| synonyms::meaning("field", name).and_then(Field::of_list);
-        // `finished_at`, `tStart` and `start_nanos` are times, as `end` is.
-        let is_end = |role: &Field| matches!(role, Field::Start | Field::End);
-        let endings = synonyms::words_in("ending").chain(synonyms::words_in("unit"));
-        let endings = endings.filter_map(|(_, end)| plain.strip_suffix(end));
-        let beginnings =
-            synonyms::words_in("beginning").filter_map(|(_, begin)| plain.strip_prefix(begin));
-        // The name without each ending or beginning that it has.
-        let mut both = endings.chain(beginnings);
-        let of_time = || both.find_map(|name| known(name).filter(is_end));
-        // A name with a unit is a duration, or a time if the unit is smaller than a second. `scale`
-        // is the unit in seconds.
-        let is_timed = |(name, scale)| {
-            known(name).filter(|it| *it == Field::Duration || *it == Field::Time && scale < 1.0)
-        };
-        let with_unit = || times::without_unit(&plain).find_map(is_timed);
-        // Without its `_`, the unit of `call_s` or `ts_s` would be a plural.
-        let in_seconds = name.strip_suffix("_s").and_then(|it| known(&normalize(it)));
-        let in_seconds = in_seconds.filter(|it| is_end(it) || *it == Field::Time);
-        in_seconds
-            .or_else(|| known(&plain))
-            .or_else(of_time)
-            .or_else(with_unit)
+        role_of_time_in_seconds(name)
+            .or_else(|| role_of_synonym(&plain))
+            .or_else(|| role_of_start_or_end(&plain))
+            .or_else(|| role_of_name_with_unit(&plain))
     }
 
     /// The meaning of `--field NAME=WHAT`.
@@ -173,6 +167,45 @@ impl Field {
             Key | KeyPart | Value | Input | Result | Old | New | Args | Amount | Parts | Type
         )
     }
+}
+
+/// Looks up a normalised name in `words.txt`.
+fn role_of_synonym(plain: &str) -> Option<Field> {
+    synonyms::meaning("field", plain).and_then(Field::of_list)
+}
+
+/// Recognises a time such as `call_s`. This needs the name as it is written. Normalising drops the
+/// `_`, and `calls` is a known name with another role.
+fn role_of_time_in_seconds(name: &str) -> Option<Field> {
+    let stem = name.strip_suffix("_s")?;
+    let role = role_of_synonym(&normalize(stem));
+    role.filter(|it| matches!(it, Field::Start | Field::End | Field::Time))
+}
+
+/// Recognises a start or an end that has a word for time or a unit attached, such as `finished_at`,
+/// `tStart` or `start_nanos`.
+fn role_of_start_or_end(plain: &str) -> Option<Field> {
+    let endings = synonyms::words_in("ending").chain(synonyms::words_in("unit"));
+    let without_ending = endings.filter_map(|(_, ending)| plain.strip_suffix(ending));
+    let beginnings = synonyms::words_in("beginning");
+    let without_beginning = beginnings.filter_map(|(_, beginning)| plain.strip_prefix(beginning));
+
+    let mut roles = without_ending
+        .chain(without_beginning)
+        .filter_map(role_of_synonym);
+    roles.find(|role| matches!(role, Field::Start | Field::End))
+}
+
+/// Recognises a duration or a time with its unit, such as `latency_ms` or `ts_ms`. A time counts
+/// only with a unit below a second, so that a plural such as `times` is not taken for one.
+fn role_of_name_with_unit(plain: &str) -> Option<Field> {
+    times::without_unit(plain).find_map(|(stem, unit_seconds)| {
+        role_of_synonym(stem).filter(|role| match role {
+            Field::Duration => true,
+            Field::Time => unit_seconds < 1.0,
+            _ => false,
+        })
+    })
 }
 
 /// Returns true if an object has a field with one of these roles.
@@ -208,7 +241,9 @@ pub(super) struct OpRecord {
     /// The response of a whole operation. A completion has one only until its outcome is resolved,
     /// and only if a field is marked as the response.
     pub(super) answer: Option<Value>,
+    /// The start of a whole operation. For an invocation or a completion, its only time.
     pub(super) begin: Option<RawTime>,
+    /// The end of a whole operation.
     pub(super) end: Option<RawTime>,
     pub(super) extras: Option<Box<RecordExtras>>,
 }
@@ -306,10 +341,11 @@ impl OpRecord {
 #[derive(Default)]
 pub(super) struct RecordSet {
     /// The role of each field, by its number.
-    kinds: Vec<Field>,
+    roles: Vec<Field>,
     /// True if a field has a name that [Jepsen's suites use in their own
     /// way](jepsen::is_suites_own).
     has_suites_fields: bool,
+    /// The meanings of the file's words for operations and outcomes, with the user's flags.
     pub(super) words: Vocabulary,
     pub(super) records: Vec<OpRecord>,
     /// The numbers of clients that have names.
@@ -317,7 +353,9 @@ pub(super) struct RecordSet {
     /// The lines of each file of a history that has several. `file_clients` tracks their clients.
     pub(super) files: FileLines,
     pub(super) file_clients: FileClients,
+    /// Parses the file's times.
     pub(super) clock: Clock,
+    /// The indices and times as the file writes them, for reports.
     spellings: Spellings,
     /// The way in which the file writes responses.
     pub(super) style: AnswerStyle,
@@ -333,15 +371,16 @@ pub(super) struct RecordSet {
     pub(super) decisions: Decisions,
     /// Set if `records` is only one batch of the file.
     pub(super) earlier: Option<EarlierBatches>,
+    /// The odd lines of the file, for warnings.
     pub(super) remarks: Remarks,
     /// The error for the first row that is not an operation. It is reported only if no row is one.
-    other: Option<ParseError>,
+    first_row_error: Option<ParseError>,
     /// The latest index of a record, and whether one was missing or not above the one before.
     pub(super) last_index: Option<u64>,
     has_odd_index: bool,
     /// True if operations are invoked and completed in [Jepsen's own terms](jepsen).
     pub(super) is_jepsens: bool,
-    /// True if keys are numbers of rows.
+    /// True if the keys are the numbers of rows in a database's table.
     pub(super) has_rows: bool,
     /// The shortest time to live in seconds, if keys expire.
     pub(super) lifetime: Option<f64>,
@@ -349,9 +388,11 @@ pub(super) struct RecordSet {
     pub(super) has_nan_for_nil: bool,
     /// The kind of object, such as `queue`, if the name of a field or an operation reveals it.
     pub(super) named: Option<&'static str>,
-    /// The name of the field with the ids of requests. `result` names the field with the responses.
+    /// The name of the field with the ids of requests.
     pub(super) request: Option<String>,
+    /// The name of the field with the responses.
     pub(super) result: Option<String>,
+    /// The name of the field with the clients.
     pub(super) client_field: Option<String>,
     /// The names of operations that are not words, such as numbers. `first_unclear` is where the
     /// first occurs.
@@ -400,12 +441,45 @@ impl SortedRow<'_> {
 
     /// Returns the part of an operation that the row is, if its type or its times show that.
     fn part(&self) -> Option<RecordPart> {
-        let begins = self.fields.has(Field::Start);
-        let ends = self.fields.has(Field::End);
+        let has_start = self.fields.has(Field::Start);
+        let has_end = self.fields.has(Field::End);
+        let has_span = has_start && (has_end || self.fields.has(Field::Duration));
         match self.typed.part {
-            None if begins || ends => Some(Whole),
-            Some(End) if begins && (ends || self.fields.has(Field::Duration)) => Some(Whole),
+            None if has_start || has_end => Some(Whole),
+            // In `{"type": "ok", "start": 1, "end": 2}`, the type is only the outcome. No other row
+            // has the invocation.
+            Some(End) if has_span => Some(Whole),
             part => part,
+        }
+    }
+}
+
+/// Takes the partition and the offset of an operation on a log, as in Kafka. The partition becomes
+/// part of the key, and the offset part of the response.
+fn take_log_position(
+    record: &mut OpRecord,
+    fields: &mut RowFields,
+    value: &mut Option<Value>,
+    answer: &mut Option<Value>,
+) {
+    if (fields.has(Field::Offset) || fields.has(Field::Partition))
+        && let plain @ ("send" | "produce" | "append" | "poll" | "consume") = &*normalize(&record.f)
+    {
+        record.key = match (record.key.take(), fields.take_some(Field::Partition)) {
+            (Some(key), Some(part)) => Some(Value::List(vec![key, part])),
+            (key, part) => key.or(part),
+        };
+        match (plain, &*value, fields.take_some(Field::Offset)) {
+            ("append", Some(entry), Some(offset)) => {
+                *answer = Some(Value::List(vec![offset, entry.clone()]));
+            }
+            ("send" | "produce", _, Some(offset)) => *answer = Some(offset),
+            ("poll" | "consume", _, Some(offset)) if record.part != Begin => {
+                let entry = answer.take().or_else(|| value.take());
+                let entry = vec![offset, entry.unwrap_or_default()];
+                *answer = Some(Value::List(vec![Value::List(entry)]));
+            }
+            _ => {}
         }
     }
 }
@@ -500,16 +574,17 @@ impl RecordSet {
 
     /// Finds the role of each field that no earlier row had.
     fn classify_new_fields(&mut self, names: &[String], meanings: &Meanings) {
-        // Some names mean a start and an end only as a pair.
+        // Some names mean a start and an end only as a pair. Next to `requestTime`, a
+        // `responseTime` is the end. By itself, it is a duration.
         let paired = |name: &String| synonyms::meaning("paired", &normalize(name));
         let are_paired = || names.iter().any(|name| paired(name) == Some("start"));
-        for name in &names[self.kinds.len()..] {
+        for name in &names[self.roles.len()..] {
             let role = match (meanings.field(name), paired(name)) {
                 (None, Some("start")) => Field::Start,
                 (None, Some(_)) if are_paired() => Field::End,
                 _ => meanings.role(name).unwrap_or(Field::Unknown),
             };
-            self.kinds.push(role);
+            self.roles.push(role);
             self.has_suites_fields |= jepsen::is_suites_own(name, role);
         }
     }
@@ -531,7 +606,7 @@ impl RecordSet {
 
         for field in &mut raw.fields {
             let name = &*names[field.name];
-            let role = self.kinds[field.name];
+            let role = self.roles[field.name];
             if field.value.is_nan() && !may_hold_nan(role, meanings) {
                 self.has_nan_for_nil = true;
                 field.value = Value::Null;
@@ -562,7 +637,7 @@ impl RecordSet {
         field: &mut RawField,
         meanings: &'a Meanings,
     ) -> ParseResult<()> {
-        let role = self.kinds[field.name];
+        let role = self.roles[field.name];
         let (place, value) = (field.place, std::mem::take(&mut field.value));
         match role {
             Field::Client => self.add_client_field(row, name, place, value)?,
@@ -627,20 +702,20 @@ impl RecordSet {
         place: Position,
         value: Value,
     ) -> ParseResult<()> {
-        // With two type fields, one may name the operation, and the other its start or its end.
+        // With two type fields, one may name the operation, and the other its start or its end, as
+        // in `{"kind": "read", "type": "invoke"}`. They may come in either order.
         if let Value::Text(word) = &value
             && !row.typed.is_empty()
         {
             let mut other = self.parse_type(place, word.clone());
-            // If the first field has the name of a known operation, such as `read`, and this field
-            // has the start or the end, this field becomes the type. `word` is a position with a
-            // text.
-            if other.part.is_some() && row.typed.word.as_ref().is_some_and(|it| is_known(&it.1)) {
+            let names_operation = |(_, word): &(Position, String)| is_known(word);
+            // If the first field named the operation, swap the two. `row.typed` then has the start
+            // or the end in both orders, and `other` the operation.
+            if other.part.is_some() && row.typed.word.as_ref().is_some_and(names_operation) {
                 std::mem::swap(&mut row.typed, &mut other);
             }
-            if let Some((_, word)) = other
-                .word
-                .filter(|it| row.typed.part.is_some() && is_known(&it.1))
+            if row.typed.part.is_some()
+                && let Some((_, word)) = other.word.filter(names_operation)
             {
                 row.fields.add(Field::Op, name, Value::Text(word));
                 return Ok(());
@@ -702,21 +777,26 @@ impl RecordSet {
             _ => self.fill_values(&mut record, &mut row.fields),
         }
 
+        // The row has neither a type nor times.
         if part.is_none() {
             // The test tool TiPocket ends its files with a `dump`, which is not an operation.
-            let is_clients = record.client_number().is_some() && record.f != "dump";
-            let is_operation = is_known(&record.f) || is_clients && has_op_field;
+            let is_of_client = record.client_number().is_some() && record.f != "dump";
+            let is_clients_call = is_of_client && has_op_field;
+            let is_operation = is_known(&record.f) || is_clients_call;
             let error = || untimed_error(row.place, &row.fields);
             if !is_operation {
-                return self.reject_row(row.place, error(), false);
+                return self.reject_row(row.place, error(), is_operation);
             }
-            // The recorder may have left out times of 0. Keep the error until that is known.
+            // The recorder may have left out times of 0, as Go's `omitempty` does. Assume that for
+            // now. `finish` reports the error if the other records do not confirm it, and `defer`
+            // fails at once if too many rows lack times.
             self.zeros.defer(error)?;
             row.fields.add_zero_times();
         }
 
         // A completion needs no name: its client's invocation has one.
-        let is_named = !record.f.is_empty() || record.part == End && record.client.is_some();
+        let gets_name_later = record.part == End && record.client.is_some();
+        let is_named = !record.f.is_empty() || gets_name_later;
         if !is_named {
             let is_operation = record.client.is_some();
             return self.reject_row(
@@ -732,6 +812,7 @@ impl RecordSet {
             self.last_index = row.index;
         }
 
+        // If the history has several files, each may have its own client 1.
         self.name_by_file(&mut record, &row.fields);
         record.number = self.spellings.add_record(row.index);
         self.fill_times(&mut record, &mut row.fields)?;
@@ -762,7 +843,7 @@ impl RecordSet {
             return Err(error);
         }
         self.remarks.add(Remark::NoOperation, place.line);
-        self.other.get_or_insert(error);
+        self.first_row_error.get_or_insert(error);
         Ok(())
     }
 
@@ -851,25 +932,34 @@ impl RecordSet {
         Some(name)
     }
 
-    /// Fills in the key, the argument and the response of a record.
+    /// Fills in the key, the argument and the response of a record, and rewrites special forms of
+    /// operations as the few that the checkers know. A field that is used is taken out of `fields`,
+    /// so that only the ignored ones remain.
     fn fill_values(&mut self, record: &mut OpRecord, fields: &mut RowFields) {
         let is_called_cas = is_cas(&record.f);
+        // A write with `If-None-Match: *` succeeds only if the key has no value.
         if record.part == Whole && fields.take_create_only(&record.f) {
             record.f = "setnx".to_owned();
         }
 
         let f = &record.f;
         self.named = self.named.or(fields.named);
+        // Some statuses apply only to some operations, as `found` does to reads.
         fields.retain_statuses(f);
+
+        // The key and the argument. Vaguer fields supply the argument only if no other does, and
+        // not for a read that has its result, since a read needs no argument.
         let mut value = fields.take_value(f);
         record.key = fields.take_key();
         self.has_rows |= fields.is_row;
-        let is_answered = fields.has(Field::Result) && is_query(f);
-        if value.is_none() && !fields.has(Field::Input) && !is_answered {
+        let is_read_with_result = fields.has(Field::Result) && is_query(f);
+        if value.is_none() && !fields.has(Field::Input) && !is_read_with_result {
             value = fields.take(Field::Content);
             value = value.or_else(|| fields.take(Field::Item));
         }
         let mut value = value.or_else(|| fields.take(Field::Input));
+
+        // The response.
         let mut answer = fields.take(Field::Result);
         if is_cas(f) && fields.statuses.iter().any(StatusField::says_swapped) {
             // The status already has the response of the cas. A zero result is only the default of
@@ -880,28 +970,8 @@ impl RecordSet {
         if fields.has(Field::Token) && canonical_name(&["acquire"], f).is_some() {
             answer = fields.take_some(Field::Token).or(answer);
         }
-        // In a partitioned log, the partition is part of the key, and the offset is part of the
-        // response.
-        if (fields.has(Field::Offset) || fields.has(Field::Partition))
-            && let plain @ ("send" | "produce" | "append" | "poll" | "consume") = &*normalize(f)
-        {
-            record.key = match (record.key.take(), fields.take_some(Field::Partition)) {
-                (Some(key), Some(part)) => Some(Value::List(vec![key, part])),
-                (key, part) => key.or(part),
-            };
-            match (plain, &value, fields.take_some(Field::Offset)) {
-                ("append", Some(entry), Some(offset)) => {
-                    answer = Some(Value::List(vec![offset, entry.clone()]));
-                }
-                ("send" | "produce", _, Some(offset)) => answer = Some(offset),
-                ("poll" | "consume", _, Some(offset)) if record.part != Begin => {
-                    let entry = answer.take().or_else(|| value.take());
-                    let entry = vec![offset, entry.unwrap_or_default()];
-                    answer = Some(Value::List(vec![Value::List(entry)]));
-                }
-                _ => {}
-            }
-        }
+        take_log_position(record, fields, &mut value, &mut answer);
+
         if record.f.is_empty() && value.as_ref().is_some_and(is_transaction) {
             record.f = "txn".to_owned();
         }
@@ -913,6 +983,7 @@ impl RecordSet {
             record.f = "cas".to_owned();
             value = Some(Value::List(vec![old, value.unwrap_or_default()]));
         }
+
         (record.value, record.answer) = match record.part {
             Begin => (value, None),
             // Next to a result, a value only repeats the argument. A Jepsen completion without a
@@ -921,29 +992,38 @@ impl RecordSet {
             End => (value.or(answer), None),
             Whole => (value, answer),
         };
-        if let Some(answer) = record.answer.as_mut().filter(|_| !is_query(&record.f)) {
-            match (&*normalize(&record.f), &*answer) {
-                // Redis' sets return the number of changed elements, and Java's maps the previous
-                // value.
-                ("sadd" | "srem", Value::Int(count @ (0 | 1))) => {
-                    (self.named, *answer) = (Some("set"), Value::Bool(*count == 1));
-                }
-                ("putifabsent", Value::Bool(_)) => {}
-                ("putifabsent", before) => *answer = Value::Bool(*before == Value::Null),
-                // These responses mean that the operation was refused. Record them like
-                // `ok: false`.
-                ("setxx", Value::Null) | ("withdraw" | "deposit", Value::Bool(false)) => {
-                    fields.add(Field::Status(StatusKind::Ok), "result", Value::Bool(false));
-                }
-                _ => {}
-            }
-        }
+        self.translate_answer(record, fields);
         fill_extras(record, fields);
+
+        // For example, `withdraw 5` becomes `add -5`, and `setnx 7` becomes `cas [nil 7]`.
         record::generalize(record);
-        // A special case such as `setnx` has become a cas. Its response says whether it succeeded.
+        // If that has turned the operation into a cas, its response says whether it succeeded.
         self.omitted_false.has_cas_answer |= !is_called_cas && is_cas(&record.f);
     }
 
+    /// Translates the responses of some well-known APIs into true or false for success.
+    fn translate_answer(&mut self, record: &mut OpRecord, fields: &mut RowFields) {
+        let Some(answer) = record.answer.as_mut().filter(|_| !is_query(&record.f)) else {
+            return;
+        };
+        match (&*normalize(&record.f), &*answer) {
+            // Redis' sets return the number of changed elements, and Java's maps the previous
+            // value.
+            ("sadd" | "srem", Value::Int(count @ (0 | 1))) => {
+                (self.named, *answer) = (Some("set"), Value::Bool(*count == 1));
+            }
+            ("putifabsent", Value::Bool(_)) => {}
+            ("putifabsent", before) => *answer = Value::Bool(*before == Value::Null),
+            // These responses mean that the operation was refused. Record them like `ok: false`.
+            ("setxx", Value::Null) | ("withdraw" | "deposit", Value::Bool(false)) => {
+                fields.add(Field::Status(StatusKind::Ok), "result", Value::Bool(false));
+            }
+            _ => {}
+        }
+    }
+
+    /// Fills in the times of a record. A whole operation needs a start or an end, and may have a
+    /// duration in place of the other.
     fn fill_times(&mut self, record: &mut OpRecord, fields: &mut RowFields) -> ParseResult<()> {
         let place = record.place;
         if record.part != Whole {
@@ -953,6 +1033,8 @@ impl RecordSet {
             self.fill_event_time(record, fields.take_some(Field::Time))?;
             return Ok(());
         }
+
+        // A file may have the date in one field, and only the time of day in the others.
         let date = fields.take_if(Field::Date, |it| times::parse_time(it).is_none());
         fields.drop_unset_end();
         let written = fields.time_beside_duration();
@@ -971,6 +1053,7 @@ impl RecordSet {
                 .ok_or_else(|| place.expected(format!("`{name}` {expected}, found {value}")))
         };
         (record.begin, record.end) = (time(Field::Start, "start")?, time(Field::End, "end")?);
+
         // If the start or the end is missing, a duration can supply it.
         let duration = fields.get(Field::Duration);
         let duration = duration.filter(|it| it.value != Value::Null);
@@ -981,7 +1064,8 @@ impl RecordSet {
         };
         // A `responseTime` may be the time of the response.
         if times::is_timestamp(record.begin, value) {
-            record.end = self.read_time(record, true, value)?;
+            let is_end = true;
+            record.end = self.read_time(record, is_end, value)?;
             return Ok(());
         }
         let expected = || {
@@ -1056,18 +1140,20 @@ impl RecordSet {
     pub(super) fn take_spellings(&mut self) -> Arc<Spellings> {
         let mut spellings = std::mem::take(&mut self.spellings);
         spellings.client_field = self.client_field.clone();
+        // In a file of single events, reports compute each time as written from the event's time.
         if !self.decisions.are_whole {
-            // An event's time is the file's time minus `zero`, divided by `divisor`. Store that as
-            // an offset and a factor, from which reports compute the times as written.
+            // An event's time is `(written * UNIT - zero) / divisor`, or `offset + written *
+            // factor`.
             let (zero, divisor) = self.decisions.time_scale;
-            spellings.scale_of_events =
-                Some(((-zero / divisor) as u64, (times::UNIT / divisor) as u64));
+            let (offset, factor) = (-zero / divisor, times::UNIT / divisor);
+            spellings.scale_of_events = Some((offset as u64, factor as u64));
         }
         Arc::new(spellings)
     }
 
     /// Returns the field with the clients' names, unless the user or the field's name says that
-    /// each client is one session.
+    /// each client is one *session*, which makes one call at a time. Otherwise, several threads may
+    /// share a client's name.
     pub(super) fn undeclared_client_field(&self) -> Option<&str> {
         self.client_field.as_deref().filter(|name| {
             let meaning = self.words.meanings.field(name).unwrap_or(name);
@@ -1080,20 +1166,23 @@ impl RecordSet {
         self.is_jepsens && !self.has_odd_index
     }
 
-    /// Collects what the records and the user say about the order of the file.
+    /// Collects what the records and the user say about the order of the file, for the module
+    /// `order`. `Evidence` explains the fields.
     pub(super) fn evidence(&self) -> Evidence {
         let meanings = &self.words.meanings;
         let (_, divisor) = self.decisions.time_scale;
 
-        // `client_field` is set only if it is in doubt whether each client is one session, without
-        // threads. There is no doubt if starts and ends are separate records that pair up by
-        // client. If missing ends were filled in, that step has already assumed sessions.
+        // `client_field` is set only if it is in doubt whether each client is one session. There is
+        // no doubt if starts and ends are separate records that pair up by client. If missing ends
+        // were filled in from a client's other calls, that step has already assumed sessions.
+        let has_whole_operations = self.decisions.are_whole;
         let mut client_field = None;
-        if self.decisions.are_whole && !self.decisions.lacks_ends {
+        if has_whole_operations && !self.decisions.lacks_ends {
             client_field = self.undeclared_client_field().map(str::to_owned);
         }
         Evidence {
             ties: meanings.ties,
+            // The client whose calls stay in sequence even where equal times leave the order open.
             favoured_client: meanings.favoured_client.as_ref().and_then(|name| {
                 let named = self.clients.get(name).copied();
                 named.or_else(|| name.parse().ok())
@@ -1109,7 +1198,7 @@ impl RecordSet {
     }
 
     /// Runs the steps that need all records: asks open questions, drops rows that are not
-    /// operations, and splits tuples.
+    /// operations, and splits values of the form `[key value]`, which Jepsen's tests write.
     pub(super) fn finish(&mut self) -> ParseResult<()> {
         self.zeros.confirm_times(&self.records, &self.files)?;
         if let Some(place) = self.first_unclear {
@@ -1129,10 +1218,12 @@ impl RecordSet {
             }
         }
         if self.records.is_empty()
-            && let Some(error) = self.other.take()
+            && let Some(error) = self.first_row_error.take()
         {
             return Err(error);
         }
+
+        // In a bank's table, a read may have a column for each account.
         accounts::fill_balances(&mut self.records);
         self.decisions.is_jepsens = self.is_jepsens;
         if !self.decisions.has_tuples {

@@ -1,11 +1,22 @@
-//! Fields that had no effect on how a file was read, and the patterns that make them harmless.
+//! Decides which of the *ignored fields* of an imported log are harmless. These are the fields for
+//! which `tribunal verify` has found no use, mostly because it does not know their names.
 //!
-//! A field is harmless if its values show that it only describes an operation: it is the same for
-//! each operation, client or key, it is an id, or it follows a clock. Any other field leads to
-//! [`questions`], and so does one that is named like one of the [`options`].
+//! Ignoring a field can give a wrong verdict. If `tenant` is really a part of the key, two objects
+//! are checked as one. If `rev` is the version that a write expects, a write that should have
+//! failed goes unnoticed. But most fields only describe an operation, and their values show that.
+//! This file recognises these harmless patterns:
 //!
-//! A duration such as `rtt` is harmless too, and so is a field of a Jepsen history that appears only on
-//! completions, such as `:retries`.
+//! | pattern | example |
+//! |---|---|
+//! | one value for all operations of the same name | `"http_method":"PUT"` |
+//! | one value for each client, or for each key | `"region":"eu"` |
+//! | an id | `"trace":"4bf92f35"` |
+//! | a clock: it grows with time | `"seq":17` |
+//! | a duration | `"rtt":0.8` |
+//!
+//! For a field without such a pattern, [`questions`] proposes meanings. `verify` tries each, and
+//! asks the user if one changes the verdict. [`options`] handles names such as `ttl`, which are
+//! suspicious whatever their values are.
 
 mod options;
 mod questions;
@@ -28,8 +39,10 @@ use crate::{Kind, Value, synonyms};
 #[derive(Default)]
 pub(super) struct Column<'a> {
     pub(super) name: &'a str,
-    /// Each value with the number of its record or operation.
+    /// Each value with the position of its record or operation, in the list that the column came
+    /// from.
     pub(super) cells: Vec<(usize, &'a Value)>,
+    /// The distinct values.
     pub(super) values: BTreeSet<&'a Value>,
 }
 
@@ -38,7 +51,8 @@ pub(super) fn columns(records: &[OpRecord]) -> Vec<Column<'_>> {
     gather(records.iter().enumerate())
 }
 
-/// The ignored fields of numbered records. Of two records with the same number, the later counts.
+/// The ignored fields of numbered records. An invocation and its completion may share a number. If
+/// both have the field, the completion's value counts.
 fn gather<'a>(records: impl Iterator<Item = (usize, &'a OpRecord)>) -> Vec<Column<'a>> {
     let (mut columns, mut numbers) = (Vec::<Column>::new(), HashMap::new());
     for (at, record) in records {
@@ -89,10 +103,14 @@ impl Column<'_> {
 
 /// An operation that took effect.
 struct CompletedOp<'a> {
+    /// The record of the invocation. If one record holds the whole operation, `end` is the same
+    /// record.
     begin: &'a OpRecord,
     end: &'a OpRecord,
     /// The times of the start and the end, or their positions in the file.
     span: [RawTime; 2],
+    /// True if the operation returns a value that it found, as a read does. The others are
+    /// *updates*.
     is_query: bool,
 }
 
@@ -102,6 +120,8 @@ fn completed_ops(pairs: &PairedRecords) -> Vec<CompletedOp<'_>> {
     let completed = |at: usize| {
         let begun = pairs.begins[at]?;
         let (begin, end) = (&records[begun], &records[at]);
+        // The record of a single event keeps its time in `begin`, even if it is a completion
+        // (`End`).
         let span = match end.part {
             Begin => return None,
             End if !has_times => [begun as RawTime, at as RawTime],
@@ -124,6 +144,7 @@ impl CompletedOp<'_> {
         self.is_query && self.end.result() == Some(&Value::Null)
     }
 
+    /// Returns the value that an update wrote. For a cas, that is its new value.
     fn written(&self) -> Option<&Value> {
         match self.begin.value.as_ref().filter(|_| !self.is_query)? {
             Value::List(both) if is_cas(&self.begin.f) => both.last(),
@@ -146,9 +167,10 @@ enum FieldPattern {
 struct FieldProfile<'a> {
     column: &'a Column<'a>,
     ops: &'a [CompletedOp<'a>],
-    /// True if the operations of each name have the field always or never. `is_everywhere` is true
-    /// if all have it. Reads that found nothing may lack it.
+    /// True if the operations of each name have the field always or never. Reads that found nothing
+    /// may lack it, here and for `is_everywhere`.
     is_regular: bool,
+    /// True if all operations have the field.
     is_everywhere: bool,
     is_on_updates: bool,
     is_on_queries: bool,
@@ -161,13 +183,15 @@ impl<'a> FieldProfile<'a> {
     /// found nothing.
     fn new(column: &'a Column<'a>, ops: &'a [CompletedOp<'a>], counts: &OpCounts) -> Self {
         let carriers = || column.cells.iter().map(|(at, _)| &ops[*at]);
-        let own = count_by_name(carriers());
-        let is_regular = own.iter().all(|(f, count)| counts.get(f) == Some(count));
+        let carrier_counts = count_by_name(carriers());
+        let is_regular = carrier_counts
+            .iter()
+            .all(|(f, count)| counts.get(f) == Some(count));
         FieldProfile {
             column,
             ops,
             is_regular,
-            is_everywhere: is_regular && own.len() == counts.len(),
+            is_everywhere: is_regular && carrier_counts.len() == counts.len(),
             is_on_updates: carriers().any(|it| !it.is_query),
             is_on_queries: carriers().any(|it| it.is_query),
         }
@@ -178,9 +202,8 @@ impl<'a> FieldProfile<'a> {
         cells.map(|(at, value)| (&self.ops[*at], *value))
     }
 
-    /// Classifies the field. If only one operation has the field, that shows no pattern, unless
-    /// `is_one_enough`. The caller sets that for the field of a response, when the verdict is
-    /// valid.
+    /// Classifies the field. A field that only one of many operations has is trivially constant,
+    /// which is no evidence. So it counts as a `Label` only if the caller passes `is_one_enough`.
     fn pattern(&self, is_one_enough: bool) -> FieldPattern {
         let is_repeated = self.column.cells.len() > 1 || self.ops.len() == 1 || is_one_enough;
         if self.is_regular && is_repeated && self.constant_in(|it| &it.f).is_some() {
@@ -217,38 +240,48 @@ impl<'a> FieldProfile<'a> {
         let repeats = |groups: Option<usize>| groups.is_some_and(|it| it < self.column.cells.len());
         // Yes and no easily fit a client or a key by chance, so each must occur several times.
         let is_common = |value| self.cells().filter(|it| it.1 == value).count() >= 4;
-        self.is_everywhere
-            && (repeats(self.constant_in(|it| it.client))
-                || repeats(self.constant_in(|it| &it.key)))
-            && (!self.is_switch() || self.column.values.iter().copied().all(is_common))
+        let is_no_chance =
+            || !self.is_switch() || self.column.values.iter().copied().all(is_common);
+        let is_per_client = || repeats(self.constant_in(|it| it.client));
+        let is_per_key = || repeats(self.constant_in(|it| &it.key));
+        self.is_everywhere && (is_per_client() || is_per_key()) && is_no_chance()
     }
 
     /// Returns true if the field looks like an id: nearly every operation has its own value.
     fn is_id(&self) -> bool {
+        /// The number of values from which distinct words are more likely ids than names of
+        /// tenants.
+        const MANY_VALUES: usize = 8;
+        /// The number of bytes from which a value looks like a generated id, such as a UUID.
+        const LONG_ID_BYTES: usize = 8;
+
         let (different, all) = (self.column.values.len(), self.column.cells.len());
-        // Fewer than 8 different words may be names of tenants rather than ids. They still count as
-        // ids if they have digits. They also do if no field names the clients, because they may
-        // then be the clients' names.
+        if !self.is_everywhere {
+            // A field that only some kinds of operation have needs stronger evidence: all its
+            // values are long and distinct. A time that only reads have is no id, because it may
+            // say which state they ask for.
+            let is_long_id = |it: &Value| {
+                it.to_text().len() >= LONG_ID_BYTES
+                    && (self.is_on_updates || parse_time(it).is_none())
+            };
+            return self.is_regular && different == all && all > 1 && self.column.all(is_long_id);
+        }
+
+        // Allow a tenth of the values to repeat, as measurements do now and then.
+        let are_distinct = different * 10 >= all * 9;
+        // In a short log, distinct words such as `acme` and `globex` may be tenants, which matter.
+        // But if no field names the clients, the words are probably their names, which are harmless
+        // too.
         let has_no_clients = self.ops[0].begin.client.is_none();
         let has_digits = |it: &Value| it.to_text().contains(char::is_numeric);
-        let are_ids = all >= 8 || has_no_clients || self.column.all(has_digits);
-        // A field that only some kinds of operation have counts as an id only if its values are
-        // long, like UUIDs. A time that only reads have is no id: it may say which state they ask
-        // for.
-        let is_long = |it: &Value| {
-            it.to_text().len() >= 8 && (self.is_on_updates || parse_time(it).is_none())
-        };
-        match self.is_everywhere {
-            // Allow a tenth of the values to repeat, as measurements do now and then.
-            true => different * 10 >= all * 9 && !self.is_switch() && are_ids,
-            false => self.is_regular && different == all && all > 1 && self.column.all(is_long),
-        }
+        let may_be_tenants = all < MANY_VALUES && !has_no_clients && !self.column.all(has_digits);
+        are_distinct && !self.is_switch() && !may_be_tenants
     }
 
-    /// Returns true if two updates of a key have the same value, as if they expected the same
-    /// version.
+    /// Returns true if two updates of one key have the same value in this field.
     fn is_reused(&self) -> bool {
-        let (mut seen, mut updates) = (HashSet::new(), self.cells().filter(|it| !it.0.is_query));
+        let mut seen = HashSet::new();
+        let mut updates = self.cells().filter(|(op, _)| !op.is_query);
         !updates.all(|(op, value)| seen.insert((&op.begin.key, value)))
     }
 
@@ -265,6 +298,8 @@ impl<'a> FieldProfile<'a> {
             events.push((op.span[1], true, number, op));
         }
         events.sort_unstable_by_key(|(time, is_end, ..)| (*time, *is_end));
+
+        // For each group, the highest value among the operations that have ended so far.
         let (mut highest, mut is_compared) = (HashMap::new(), false);
         let grows = events.into_iter().all(|(_, is_end, number, op)| {
             let highest = highest.entry(group(op.begin)).or_insert(None);
@@ -278,13 +313,15 @@ impl<'a> FieldProfile<'a> {
     /// Returns true if the field grows with time for each key or each client, like a clock or a
     /// revision.
     fn is_clock(&self) -> bool {
+        // A version that updates expect grows too, but it is not harmless. Its sign is that only
+        // updates have it, and that two of them compete for the same value.
+        let may_be_expected_version = || !self.is_on_queries && self.is_reused();
+        let grows_per_client = || self.is_everywhere && self.grows_in(|it| it.client);
         self.is_regular
             && self.is_on_updates
             && !self.is_switch()
-            // If only updates have the field, and two of them share a value, it may be a version
-            // that they expected.
-            && (self.is_on_queries || !self.is_reused())
-            && (self.grows_in(|it| &it.key) || self.is_everywhere && self.grows_in(|it| it.client))
+            && !may_be_expected_version()
+            && (self.grows_in(|it| &it.key) || grows_per_client())
     }
 
     /// Returns true if the field has a unit of time, or is larger for operations that took longer.
@@ -298,15 +335,18 @@ impl<'a> FieldProfile<'a> {
         // neighbours.
         let (mut agreement, mut steps) = (0, 0);
         for both in all.windows(2) {
-            let trend = (both[1].0 - both[0].0).signum() * (both[1].1 - both[0].1).signum();
+            let ((elapsed, field), (next_elapsed, next_field)) = (both[0], both[1]);
+            let trend = (next_elapsed - elapsed).signum() * (next_field - field).signum();
             (agreement, steps) = (agreement + trend, steps + trend.abs());
         }
         // With at least 3 steps, the agreements must outnumber the disagreements by 70 % of the
         // steps.
-        self.is_everywhere && (self.column.has_unit() || steps >= 3 && agreement * 10 >= steps * 7)
+        let follows_elapsed_time = steps >= 3 && agreement * 10 >= steps * 7;
+        self.is_everywhere && (self.column.has_unit() || follows_elapsed_time)
     }
 }
 
+/// Counts the operations of each name, without the reads that found nothing.
 fn count_by_name<'a>(ops: impl Iterator<Item = &'a CompletedOp<'a>>) -> OpCounts<'a> {
     let mut counts = HashMap::new();
     for op in ops.filter(|it| !it.is_miss()) {

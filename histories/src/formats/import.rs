@@ -1,6 +1,22 @@
-//! Imports another tool's file in four passes, none of which goes back: [rows](super::rows),
-//! [fields](super::fields), [pairs](super::pairs) and [outcomes](super::outcome). Then its
-//! operations become a history.
+//! Turns a log in JSON, EDN or CSV into a history, for `tribunal verify` and `tribunal convert`.
+//! Such a log has no header, so the import has to infer what its fields and words mean. It takes
+//! four passes:
+//!
+//! 1. [rows](super::rows) parses the file into rows of named fields.
+//! 2. [fields](super::fields) makes a *record* of each row, with a client, a key, a value and so
+//!    on. A record is an invocation, a completion, or a whole operation with both its times.
+//! 3. [pairs](super::pairs) finds the invocation of each completion.
+//! 4. [outcomes](super::outcome) decides the outcome and the response of each operation.
+//!
+//! `read` runs the first two passes row by row. `build_history` runs the others, and makes the
+//! events.
+//!
+//! Where the import has to guess, it adds a *question* to the history, with other ways to read the
+//! file. `verify` tries those, and asks the user if they change the verdict.
+//!
+//! A *client* is a name or a number in the file. It may become several *processes* of the history,
+//! because a process has one call open at a time, and none after an unknown outcome. A `SessionMap`
+//! gives the client of each process that was added for this reason.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -50,8 +66,9 @@ pub(super) fn add_next_row(
                 parsed.file_clients.enter(number, path);
             }
             let added = parsed.add_row(&mut row, &rows.names);
-            // An earlier row without times was accepted provisionally, in case its times were
-            // left-out zeros. Its error comes first.
+            // Go's `omitempty` leaves out a time of 0, so the error for a row without times is held
+            // back until the end of the file. If such an error is waiting, report it instead,
+            // because its line is earlier.
             added.map_err(|later| parsed.zeros.first_error(later))?;
             rows.notation.reuse(row);
             Ok(true)
@@ -66,6 +83,7 @@ pub(super) fn add_next_row(
     }
 }
 
+/// Returns the notes of the first pass, and one on a `--field` that names no field of the file.
 pub(super) fn notes_on_rows(
     rows: &RowReader<impl RecordReader>,
     words: &Vocabulary,
@@ -78,7 +96,15 @@ pub(super) fn notes_on_rows(
     )
 }
 
-/// Runs the passes after the fields, and builds a history from the records.
+/// Builds a history from the records, in these steps:
+///
+/// 1. Run passes 3 and 4.
+/// 2. Normalise the responses.
+/// 3. Add the questions and warnings.
+/// 4. Put the events in order, and give each its process.
+/// 5. Guess the workload, unless the user's model defines the operations.
+///
+/// `parsed.words.meanings` holds the user's flags, such as `--field` and `--outcome`.
 pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let mut history = History {
         files: parsed.files.clone(),
@@ -90,8 +116,10 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     let meanings = &parsed.words.meanings;
     // Warn of flags `--outcome NAME:VALUE=…` that apply to nothing in this file.
     history.warnings.extend(parsed.mark_usage.check(meanings)?);
+
+    // Normalise the responses, unless the user has passed `--as-written`, or a model defines the
+    // operations.
     let has_own_operations = meanings.own_operations.is_some();
-    // Normalise the values, unless the user wants them literally or a model defines the operations.
     if !meanings.is_literal && !has_own_operations {
         if !parsed.is_jepsens {
             // Turn the 0 or `""` of a take from an empty queue into nil. Jepsen's files write nil
@@ -102,29 +130,21 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
         outcome::respell(&mut pairs.records);
         outcome::decode_answers(&mut pairs.records, parsed.is_jepsens, &mut history);
     }
-    // If keys expire, a read of nil may be right at any time, so it counts as failed.
     if parsed.lifetime.is_some() {
-        if let Some(question) = ignored::expiry_question(&pairs, &parsed) {
-            history.ask(question);
-        }
-        let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
-        let misses = pairs.records.iter_mut().filter(is_miss);
-        misses.for_each(|it| it.kind = Some(Kind::Fail));
-        history.add_note("keys expire; since that is not checked, a read of nil says nothing");
+        allow_for_expiry(&mut pairs, &parsed, &mut history);
     }
+
     ask_about_fields(&pairs, &parsed, &mut history);
     let warnings = parsed.remarks.warnings_in(&parsed.files);
     history.warnings.extend(warnings);
-    let ends = pairs.records.iter().zip(&pairs.begins);
-    let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
-    let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
-    history.final_reads = finals.map(|at| line_and_time(&pairs.records[at])).collect();
+    history.final_reads = find_final_reads(&pairs);
 
     // The facts about the order of the calls, apart from their times.
     let mut evidence = parsed.evidence();
     let is_lock = |call: &OpRecord| objects::canonical_name(objects::LEASE, &call.f).is_some();
-    // Ties are events with equal times. Using only the proved order could split a lock's holder
-    // into several processes, so guess their order.
+    // By default, two calls of a client may be made concurrent if their times are equal, by moving
+    // one to another process. A lock would then seem to be released by a process that does not hold
+    // it. So for locks, keep each client's order, and guess the order between clients.
     if pairs.records.first().is_some_and(is_lock) {
         evidence.ties.get_or_insert(Ties::Guessed);
     }
@@ -140,12 +160,14 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     } else {
         add_events(
             &mut history,
-            merge_records::without_repeats(pairs),
+            merge_records::merge_retried_events(pairs),
             &evidence,
         )
     };
     name_processes(&mut history, &parsed.clients, &sessions);
+    // Reports quote indices and times as the file spells them.
     history.spellings = Some(parsed.take_spellings());
+
     if has_own_operations {
         // Remove the prefix that has hidden the names of the user's operations from the passes.
         own_operations::unmask(&mut history);
@@ -155,10 +177,31 @@ pub(super) fn build_history(mut parsed: RecordSet) -> ParseResult<History> {
     // events is reported when they are checked.
     let _ = split::split_whole_store(&mut history);
     workload::guess(&mut history, parsed.named);
-    if parsed.has_rows {
-        ask_for_rows(&history)?;
+    let are_keys_from_ids = parsed.has_rows;
+    if are_keys_from_ids {
+        ask_whether_id_is_key(&history)?;
     }
     Ok(history)
+}
+
+/// Adapts a log whose keys expire. A read of nil may then be right at any time, so it counts as
+/// failed, and is not checked.
+fn allow_for_expiry(pairs: &mut PairedRecords, parsed: &RecordSet, history: &mut History) {
+    if let Some(question) = ignored::expiry_question(pairs, parsed) {
+        history.ask(question);
+    }
+    let is_miss = |it: &&mut OpRecord| is_query(&it.f) && it.result() == Some(&Value::Null);
+    let misses = pairs.records.iter_mut().filter(is_miss);
+    misses.for_each(|it| it.kind = Some(Kind::Fail));
+    history.add_note("keys expire; since that is not checked, a read of nil says nothing");
+}
+
+/// Returns the line and the time of the invocation of each read that has `"final":true`.
+fn find_final_reads(pairs: &PairedRecords) -> BTreeSet<(usize, u64)> {
+    let ends = pairs.records.iter().zip(&pairs.begins);
+    let finals = ends.filter_map(|(end, begin)| begin.filter(|_| end.extras().is_final));
+    let line_and_time = |it: &OpRecord| (it.place.line, event_time(it.begin));
+    finals.map(|at| line_and_time(&pairs.records[at])).collect()
 }
 
 /// Adds the questions about the clock, the words for outcomes and the ignored fields.
@@ -168,23 +211,32 @@ pub(super) fn ask_about_fields(pairs: &PairedRecords, parsed: &RecordSet, histor
         let fields = ambiguity::client_fields(&pairs.records).into_iter();
         history.may_be_clients = Some(fields.map(str::to_owned).collect());
     }
+    // Ask whether the clock was set back, unless the user has passed `--order`.
     if parsed.words.meanings.order.is_none() {
         parsed.clock.steps.ask(history);
     }
+
+    // Jepsen documents its fields and outcomes. In any other log they were inferred, so the report
+    // shows how some lines were read, and the inferences may need questions.
     history.has_own_layout = !parsed.is_jepsens;
     if !parsed.is_jepsens {
+        // For example, if `false` means failure, no write has ever succeeded.
         let about_words = parsed.outcome_fit.questions().into_iter();
+        // Go's `omitempty` leaves out `false`, so a failed cas may look successful. But if a read
+        // has returned the new value of some cas, that cas did succeed, and there is no reason to
+        // ask.
         let about_cas = parsed.omitted_false.ask_about_cas(&parsed.words.meanings);
-        // The file may leave out `false`, so that a failed cas looks successful. Ask only if no
-        // read has returned the value of any cas.
         let about_cas = about_cas.filter(|_| parsed.outcome_fit.are_swaps_unseen());
-        let all = about_words.chain(about_cas).chain(parsed.style.questions());
+        let about_responses = parsed.style.questions();
+        let all = about_words.chain(about_cas).chain(about_responses);
         all.for_each(|it| history.ask(it));
     }
     ignored::add_questions(pairs, parsed, history);
 }
 
-/// Looks for lines that were collected twice, and for times that order too little.
+/// Warns of a clock that is too coarse to order the calls. Also finds the lines that repeat an
+/// earlier line with all its times, as when a log is collected twice. It drops them or asks about
+/// them, depending on `--repeated-lines`.
 fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut History) {
     let meanings = &parsed.words.meanings;
     let is_coarse = order::note_coarseness(&mut CallSpan::of_all(records), history);
@@ -217,13 +269,19 @@ fn check_times(records: &mut Vec<OpRecord>, parsed: &RecordSet, history: &mut Hi
 
 /// Returns true if two real calls may well have this same line, and a valid history would stay
 /// valid with only one of them.
+///
+/// A client can make two calls with the same times only if they are too quick for its clock.
+/// Repeating a read changes nothing, so that is accepted whatever its times.
 pub(super) fn is_common_repeat(f: &str, call: &CallSpan, slack: Slack) -> bool {
+    let is_read = micro_name(f) == Some("r");
     let sets_value = micro_name(f) == Some("w") || is_cas(f);
-    match micro_name(f) {
-        Some("r") => true,
-        // `hides` is true if the call may have taken no time, given how its duration was rounded.
-        _ if sets_value => slack.hides(call),
-        _ => call.end == Some(call.begin),
+    if is_read {
+        true
+    } else if sets_value {
+        // `slack` is the most by which a call may look too long, because its duration is rounded.
+        slack.may_be_instant(call)
+    } else {
+        call.end == Some(call.begin)
     }
 }
 
@@ -240,7 +298,8 @@ pub(super) fn ask_about_repeat(line: &str, is_harmless: bool) -> Question {
     question
 }
 
-/// Adds whole operations, in the order of their times.
+/// Adds whole operations, in the order of their times. `request` is the name of the field with the
+/// ids of requests, if there is one.
 fn add_timed(
     history: &mut History,
     mut records: Vec<OpRecord>,
@@ -248,19 +307,21 @@ fn add_timed(
     evidence: &Evidence,
 ) -> ParseResult<SessionMap> {
     let faults: Vec<OpRecord> = records.extract_if(.., |it| it.is_nemesis()).collect();
-    let (retries, are_known) = merge_records::merge_retries(&mut records);
+    let (retries, are_replays_marked) = merge_records::merge_retried_operations(&mut records);
     if retries > 0 {
         let times = if retries == 1 { "retry" } else { "retries" };
         let note = format!("requests with the same id count once: {retries} {times}");
         history.add_note(note);
-        // `are_known` is true if responses say which requests were replayed. Otherwise the merge
-        // rests only on the field with the ids, so record its name.
-        history.request = request.filter(|_| !are_known);
+        // Unless responses mark the retries, the merge assumes that the store recognises a repeated
+        // id. Record the field's name, so that `verify` can ask about that.
+        history.request = request.filter(|_| !are_replays_marked);
     }
+    // A log may have one record for each step of a transaction. Merge those into one operation.
     let note = merge_records::merge_steps(&mut records)?;
     history.notes.extend(note);
 
-    // Merging has sorted the records by time. Restore the order of the lines, on which ties depend.
+    // Merging has sorted the records by time. Restore the order of the lines, which helps to order
+    // calls with equal times.
     records.sort_unstable_by_key(|it| it.number);
     let sessions = calls::add_operations(history, records, evidence);
     if !faults.is_empty() {
@@ -279,6 +340,8 @@ fn add_events(
     mut records: Vec<OpRecord>,
     evidence: &Evidence,
 ) -> SessionMap {
+    // Choose between the order of the lines and that of the times. A `Mark` is the time, the client
+    // and the type of an event.
     let log = EventLog {
         count: records.len(),
         mark_at: &|at| Mark::of(&records[at]),
@@ -287,12 +350,15 @@ fn add_events(
             .any(|it| it.begin.is_none() && !it.is_nemesis()),
     };
     let arrangement = log.arrange(evidence, history);
+    // If a client's time jumps back, only the user knows which order is real. `doubt` says why.
     history.doubt = arrangement.step_back.map(|at| {
         let line = history.files.describe(records[at].place.line);
         format!("on {line}, the time of a client jumps back")
     });
     arrangement.apply(&mut records);
 
+    // The arrangement has the processes only if it has ordered the events as calls. Otherwise a
+    // client needs a new process only after an unknown outcome, and `Sessions` numbers those.
     let mut sessions = Sessions::new(records.iter().filter_map(OpRecord::client_number));
     for (at, record) in records.into_iter().enumerate() {
         let source = record.source();
@@ -327,15 +393,17 @@ pub(super) fn to_event(record: OpRecord) -> Event {
     }
 }
 
-/// Records the name that the file gives to the client of each process. Named clients get small
-/// numbers, unless some client has a number of its own.
+/// Records, for reports, the name that the file gives to the client of each process.
+///
+/// During the import, a numbered client keeps its number, and a named client has a number from
+/// `FIRST_NAMED` upwards, which `names` gives. If all clients are named, this function also
+/// renumbers the processes from 0.
 pub(super) fn name_processes(
     history: &mut History,
     names: &HashMap<String, u64>,
     sessions: &SessionMap,
 ) {
-    // `sessions` maps each extra process to its client. First handle the clients that have numbers
-    // in the file. Those with names are numbered from `FIRST_NAMED`.
+    // An added process of a numbered client has that client's number as its name.
     for (process, client) in sessions
         .iter()
         .filter(|(_, client)| **client < FIRST_NAMED || names.is_empty())
@@ -346,38 +414,44 @@ pub(super) fn name_processes(
         return;
     }
 
-    let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
+    // Small numbers would clash with those of numbered clients, so renumber only if there are none.
     let has_number = |event: &Event| matches!(event.process, Process::Client(..FIRST_NAMED));
-    let has_numbers = history.events.iter().any(has_number);
-    let first = if has_numbers { 0 } else { FIRST_NAMED };
-    // The extra processes of named clients, each with its client's name.
-    let later = sessions.iter();
-    let later = later.filter_map(|(later, own)| Some((later, named.get(own)?)));
-    for (number, name) in later.chain(&named) {
-        history.clients.insert(number - first, name.clone());
+    let has_numbered_clients = history.events.iter().any(has_number);
+    let shift = if has_numbered_clients { 0 } else { FIRST_NAMED };
+
+    let named: BTreeMap<u64, String> = names.iter().map(|(name, at)| (*at, name.clone())).collect();
+    let added = sessions.iter();
+    let added = added.filter_map(|(process, client)| Some((process, named.get(client)?)));
+    for (process, name) in added.chain(&named) {
+        history.clients.insert(process - shift, name.clone());
     }
-    if has_numbers {
+    if has_numbered_clients {
         return;
     }
+
+    // Renumber the processes wherever the history refers to them.
     for event in &mut history.events {
         if let Process::Client(number) = &mut event.process {
-            *number -= FIRST_NAMED;
+            *number -= shift;
         }
     }
     let split = history.sessions.iter();
     history.sessions = split
-        .map(|(part, own)| (part - first, own - first))
+        .map(|(process, first_process)| (process - shift, first_process - shift))
         .collect();
+
     let shown = named.iter().take(NAMES_SHOWN);
-    let shown = shown.map(|(at, name)| format!("{} is {}", at - FIRST_NAMED, in_line(name)));
+    let shown = shown.map(|(at, name)| format!("{} is {}", at - shift, in_line(name)));
     let has_more = names.len() > NAMES_SHOWN;
     let more = if has_more { ", …" } else { "" };
     let shown: Vec<String> = shown.collect();
     history.add_note(format!("processes by number: {}{more}", shown.join(", ")));
 }
 
-/// Asks whether `id` is the key of a row, if no id repeats: it may only number the records.
-fn ask_for_rows(history: &History) -> ParseResult<()> {
+/// Checks the keys that were taken from a field `id` next to a table's name. If no id repeats, the
+/// field may only number the records, and no two calls would be compared. Returns an error then,
+/// which asks the user.
+fn ask_whether_id_is_key(history: &History) -> ParseResult<()> {
     let events = history.events.iter();
     let begins = events.filter(|event| event.kind == Kind::Invoke);
     let keys: BTreeSet<_> = begins.clone().map(|event| &event.key).collect();

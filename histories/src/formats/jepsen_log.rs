@@ -7,10 +7,13 @@
 //! {"message":"0\t:invoke\t:write\t1","logger_name":"jepsen.util",…}       as JSON
 //! ```
 //!
-//! Process, type, operation and value are in EDN, separated by spaces or tabs. An error after
-//! them is ignored, and so are the entries of other loggers. Any other line gets a remark. After `:info` and
-//! `:fail`, the value can be the reason, such as `:timed-out` or an exception, which may take
-//! several lines. There are no times; the order is that of the lines.
+//! Process, type, operation and value are in EDN, separated by spaces or tabs. An error after them
+//! is ignored. After `:info` and `:fail`, the value can be the reason, such as `:timed-out` or an
+//! exception, which may take several lines. There are no times; the order is that of the lines.
+//!
+//! `jepsen.log` also has many other *entries*, each a message with a date, a level and a logger.
+//! They are skipped. But a damaged operation must not be skipped with them, because a missing write
+//! causes a false violation.
 //!
 //! Porcupine includes such logs of Jepsen's etcd test (`test_data/jepsen` and `test_data/etcd`). In
 //! its model, a failed cas has observed a different value. Use `--failed-cas observed` for that. By
@@ -86,7 +89,8 @@ fn is_entry(line: &str) -> bool {
     prefix.is_some_and(|(prefix, message)| count_levels(prefix) == 1 && !message.trim().is_empty())
 }
 
-/// The length of a prefix before its level or its thread. It grows if a torn line runs into this one.
+/// The length of a prefix before its level or its thread. It grows if a torn line runs into this
+/// one.
 fn date_width(prefix: &str) -> usize {
     let starts = LEVELS.iter().chain(&["["]).filter_map(|it| prefix.find(it));
     starts.min().unwrap_or(0)
@@ -127,7 +131,15 @@ impl<R: BufRead> LogReader<R> {
         }
     }
 
-    /// Parses the current line. Returns `None` if it is not an operation.
+    /// Parses the current line, which is the first of these that applies:
+    ///
+    /// 1. An operation. All other cases return `None` or an error.
+    /// 2. An operation whose beginning is damaged: an error.
+    /// 3. An entry of another logger, or a further line of an entry, such as a stack trace:
+    ///    skipped.
+    /// 4. A fragment of an operation: an error.
+    /// 5. Any other entry of Jepsen's own logger: skipped.
+    /// 6. Anything else: skipped, with a *remark*, which is a warning that names the line.
     fn read_line(&mut self) -> ParseResult<Option<RawRow>> {
         // The lines of other loggers need not be UTF-8.
         let line = String::from_utf8_lossy(&self.lines.line);
@@ -135,28 +147,34 @@ impl<R: BufRead> LogReader<R> {
             return self.read_operation(at).map(Some);
         }
 
-        // The line has an operation's columns, but its beginning is damaged.
+        // Case 2.
         if count_type_columns(&line) > 0 && !is_entry(&line) {
             return Err(self.lines.expected(1, EXAMPLE));
         }
 
-        // An entry begins with a date or a level, and its further lines hardly ever do.
+        // Case 3. An entry begins with a date or a level, and its further lines hardly ever do.
         let first_word = line
             .split([' ', '\t', '\r', '\n'])
             .next()
             .unwrap_or_default();
-        let may_begin_entry = line.starts_with(|it: char| it.is_ascii_digit())
-            || !first_word.is_empty() && LEVELS.iter().any(|it| it.starts_with(first_word));
-        // Skip the entries of other loggers, and the further lines of an entry.
-        let is_others = is_entry(&line) && !line.contains(LOGGER);
-        if is_others || self.is_in_entry && !may_begin_entry && !line.contains(LOGGER) {
+        let begins_with_date = line.starts_with(|it: char| it.is_ascii_digit());
+        let begins_with_level =
+            !first_word.is_empty() && LEVELS.iter().any(|it| it.starts_with(first_word));
+        let continues_entry = self.is_in_entry && !begins_with_date && !begins_with_level;
+        let has_jepsens_logger = line.contains(LOGGER);
+        if !has_jepsens_logger && (is_entry(&line) || continues_entry) {
             self.is_in_entry = true;
             return Ok(None);
         }
 
-        if is_torn(&line) && (!self.is_in_entry || line.contains(LOGGER)) {
+        // Case 4. Within an entry, a line such as a lone number may be a part of the message,
+        // unless it names Jepsen's logger.
+        let may_be_message = self.is_in_entry && !has_jepsens_logger;
+        if is_torn(&line) && !may_be_message {
             return Err(self.lines.expected(1, EXAMPLE));
         }
+
+        // Cases 5 and 6.
         if is_entry(&line) {
             self.is_in_entry = true;
         } else {
@@ -184,9 +202,8 @@ impl<R: BufRead> LogReader<R> {
 
         // Only a reason may follow the value, and only an exception goes on in further lines.
         self.is_in_entry = line.contains(ERROR_TAG);
-        if !is_unanswered(&row.fields) {
-            // A complete line has a process, a type, an operation and a value.
-            if row.fields.len() < 4 {
+        if !is_fail_or_info(&row.fields) {
+            if row.fields.len() <= VALUE {
                 self.remarks.add(Remark::NoValue, place.line);
             } else if !edn.has_ended()? {
                 self.remarks.add(Remark::TextAfterValue, place.line);
@@ -232,6 +249,12 @@ impl<R: BufRead> RecordReader for LogReader<R> {
 
 const COLUMNS: [&str; 5] = ["process", "type", "f", "value", "error"];
 
+// Positions in `COLUMNS`. A `RawField` has such a position as its `name`.
+const TYPE: usize = 1;
+const OPERATION: usize = 2;
+const VALUE: usize = 3;
+const ERROR: usize = 4;
+
 /// Clojure prints an exception with this tag, and over several lines.
 const ERROR_TAG: &str = "#error {";
 
@@ -241,35 +264,35 @@ fn parse_row(
     has_exception: bool,
 ) -> ParseResult<RawRow> {
     let mut fields: Vec<RawField> = Vec::new();
-    while fields.len() < 4 && !edn.has_ended()? {
-        let field = match edn.read_field(fields.len()) {
+    while fields.len() <= VALUE && !edn.has_ended()? {
+        let column = fields.len();
+        let field = match edn.read_field(column) {
             // The rest of the exception is on the following lines.
-            Err(_) if has_exception && fields.len() == 3 && is_unanswered(&fields) => break,
+            Err(_) if has_exception && column == VALUE && is_fail_or_info(&fields) => break,
             field => field?,
         };
-        // A field's `name` is its index in `COLUMNS`, so 2 is `f`.
-        if field.name == 2 && (field.invalid.is_some() || field.value.as_text().is_none()) {
+        if field.name == OPERATION && (field.invalid.is_some() || field.value.as_text().is_none()) {
             return Err(field.place.expected("an operation such as :read"));
         }
         fields.push(field);
     }
-    if fields.len() < 3 {
+    if fields.len() <= OPERATION {
         return Err(place.expected(EXAMPLE));
     }
 
-    if is_unanswered(&fields)
+    if is_fail_or_info(&fields)
         && let [process, _, _, last] = &mut fields[..]
         // The nemesis's events are all `:info`, and their last column is a real value.
         && process.value.as_text() != Some("nemesis")
         && (last.value.as_text().is_some() || last.invalid.is_some())
     {
         // The last column is the error, and not the value.
-        last.name = 4;
+        last.name = ERROR;
     }
     Ok(RawRow { place, fields })
 }
 
-fn is_unanswered(fields: &[RawField]) -> bool {
-    let kind = fields.get(1).and_then(|kind| kind.value.as_text());
+fn is_fail_or_info(fields: &[RawField]) -> bool {
+    let kind = fields.get(TYPE).and_then(|kind| kind.value.as_text());
     matches!(kind, Some("fail" | "info"))
 }

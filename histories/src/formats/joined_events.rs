@@ -1,6 +1,13 @@
-//! Joins files in Tribunal's own format, such as one for each client, or the parts of a rotated log.
+//! Joins files in Tribunal's own format into one history, for `tribunal verify --files together`.
+//! There may be one file for each client, or the parts of a rotated log.
 //!
-//! Each file has its events in their real order. Only the times give the order between files.
+//! Each file has its events in their real order. Only the times give the order between files, and
+//! they leave it open within a *tick*: a group of events with the same time.
+//!
+//! Suppose that a write in one file ends at 5, and a read in another begins at 5. If the end came
+//! first, the read would have to see the write, which may be a false violation. So within a tick,
+//! starts go before ends, and the calls overlap. Where the files' own orders prevent that, a
+//! violation becomes unknown.
 
 use std::path::PathBuf;
 
@@ -12,8 +19,9 @@ use crate::{Event, History, HistoryError, Kind, Process, Question};
 /// An event with its place among those of all files.
 struct Placed {
     time: u64,
-    /// The number of completions in the event's tick and file, up to and including itself. Sorting
-    /// by it puts starts first where possible.
+    /// The number of completions in the event's tick and file, up to and including itself. The
+    /// events `start, end, start, end` have the ranks 0, 1, 1, 2. A stable sort by rank keeps each
+    /// file's order, and puts the leading starts of all files first.
     rank: usize,
     file: usize,
     event: Event,
@@ -74,8 +82,9 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
             if event.time > time {
                 (time, rank) = (event.time, 0);
             }
-            if let Some(own) = number_of(event.process) {
-                event.process = Process::Client(processes.number_for(own, time, event.kind));
+            if let Some(number_in_file) = number_of(event.process) {
+                event.process =
+                    Process::Client(processes.number_for(number_in_file, time, event.kind));
                 rank += usize::from(event.kind != Kind::Invoke);
             }
             last_line = source.line as usize;
@@ -95,8 +104,9 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
     if has_invented_order(&all) {
         let topic =
             "the order of events that have the same time in different files; record finer times";
-        // `false`: the question matters only if the verdict is invalid.
-        joined.ask(Question::without_answers(topic, false));
+        // Invented order can only cause a false violation.
+        let is_valid = false;
+        joined.ask(Question::without_answers(topic, is_valid));
     }
     for (placed, index) in all.into_iter().zip(0..) {
         joined.push(
@@ -113,30 +123,38 @@ pub(super) fn join(paths: &[PathBuf], parts: Vec<History>) -> Result<History, Hi
 fn put_in_order(all: &mut [Placed]) {
     all.sort_by_key(|it| it.time);
     for tick in all.chunk_by_mut(|one, other| one.time == other.time) {
-        // A process that goes on in a later file must keep the order of the files.
-        let mut files = FxHashMap::default();
-        let mut clients = tick
-            .iter()
-            .filter(|it| it.event.process != Process::Nemesis);
-        if clients.all(|it| *files.entry(it.event.process).or_insert(it.file) == it.file) {
+        // Sorting by rank interleaves the files. That would mix up the events of a process that
+        // goes on in a later file, so such a tick keeps the order of the files.
+        if !has_process_in_several_files(tick) {
             tick.sort_by_key(|it| it.rank);
         }
     }
+}
+
+fn has_process_in_several_files(tick: &[Placed]) -> bool {
+    let mut first_files = FxHashMap::default();
+    let mut clients = tick
+        .iter()
+        .filter(|it| it.event.process != Process::Nemesis);
+    clients.any(|it| {
+        let first_file = *first_files.entry(it.event.process).or_insert(it.file);
+        first_file != it.file
+    })
 }
 
 /// Returns true if a call begins after a call of another file has ended in the same tick.
 fn has_invented_order(all: &[Placed]) -> bool {
     all.chunk_by(|one, other| one.time == other.time)
         .any(|tick| {
-            let mut ended = Vec::new();
+            let mut files_with_end = Vec::new();
             let mut clients = tick
                 .iter()
                 .filter(|it| it.event.process != Process::Nemesis);
             clients.any(|it| {
-                if it.event.kind != Kind::Invoke && !ended.contains(&it.file) {
-                    ended.push(it.file);
+                if it.event.kind != Kind::Invoke && !files_with_end.contains(&it.file) {
+                    files_with_end.push(it.file);
                 }
-                it.event.kind == Kind::Invoke && ended.iter().any(|file| *file != it.file)
+                it.event.kind == Kind::Invoke && files_with_end.iter().any(|file| *file != it.file)
             })
         })
 }
@@ -151,17 +169,20 @@ fn number_of(process: Process) -> Option<u64> {
 impl Processes {
     /// Returns the number of a file's process in the joined history. A process of an earlier file
     /// continues if this event can be its next one. Otherwise the process gets a new number.
-    fn number_for(&mut self, own: u64, time: u64, kind: Kind) -> u64 {
-        let number = *self.of_file.entry(own).or_insert_with(|| {
-            let goes_on = self.latest.get(&own).is_none_or(|&(latest, last_kind)| {
-                let is_open = last_kind == Kind::Invoke;
-                // The event must not be earlier, and the process must not have ended with an
-                // unknown outcome. A completion must follow an open call, and an invocation must
-                // not.
-                latest <= time && last_kind != Kind::Info && is_open == (kind != Kind::Invoke)
-            });
+    fn number_for(&mut self, number_in_file: u64, time: u64, kind: Kind) -> u64 {
+        let number = *self.of_file.entry(number_in_file).or_insert_with(|| {
+            let goes_on = self
+                .latest
+                .get(&number_in_file)
+                .is_none_or(|&(latest, last_kind)| {
+                    let is_open = last_kind == Kind::Invoke;
+                    // The event must not be earlier, and the process must not have ended with an
+                    // unknown outcome. A completion must follow an open call, and an invocation
+                    // must not.
+                    latest <= time && last_kind != Kind::Info && is_open == (kind != Kind::Invoke)
+                });
             if goes_on {
-                return own;
+                return number_in_file;
             }
             let next = self.unused.saturating_add(1);
             std::mem::replace(&mut self.unused, next)

@@ -1,15 +1,25 @@
-//! Jepsen's operations as JSON objects, one after the other or in an array. The array can be a
-//! field, as in `{"seed":9,"ops":[…]}`, and each client can have its own:
-//! `{"alice":[…],"bob":[…]}`. Arrays may follow each other. Fractions, and numbers that do not fit 64 bits, become texts
-//! unless the reader keeps numbers.
+//! Reads a log in JSON for `tribunal verify`, and returns each record as a *row* of named fields.
+//! The records may be laid out in these ways:
+//!
+//! ```text
+//! {"op":…} {"op":…}                        standalone objects, perhaps with lines of prose between them
+//! [{"op":…},{"op":…}]                      an array, or several in a row
+//! {"seed":9,"ops":[{"op":…},…]}            a wrapper: an object with the list in a field, at any depth
+//! {"alice":[{"op":…}],"bob":[{"op":…}]}    a wrapper with a list for each client
+//! ```
 //!
 //! The text is read byte by byte like [EDN](super::edn), because a parser for a whole array would
-//! keep it in memory next to the events.
+//! keep it in memory next to the events. So the reader cannot look ahead to tell a wrapper from a
+//! standalone record. It reads the first object as a record, and switches over if it meets a list
+//! that begins with an operation.
+//!
+//! Operations are recognised by the *roles* of their fields (`Field`): the meanings that their
+//! names usually have.
 
 use std::collections::BTreeMap;
 use std::io::Read;
 
-use self::JsonContainer::{Array, Begun, Ended, Inside, Row, Unknown};
+use self::JsonContainer::{ArrayStart, Ended, InArray, InField, Standalone, Unknown};
 use super::fields::Field::{self, Client, End, Input, Key, Op, Start, Time, Type};
 use super::fields::has_role;
 use super::remarks::{Remark, Remarks};
@@ -22,35 +32,50 @@ use crate::{Value, synonyms};
 pub(super) struct JsonReader<R> {
     source: ByteReader<R>,
     token: Vec<u8>,
+    /// The number of arrays and objects that are open within the current field's value. It is
+    /// limited, to protect the stack.
     depth: usize,
     /// The first number in the current field that has probably lost digits, with its position. It
     /// moves into the field, and is an error only if that field matters.
     pub(super) invalid: Option<Invalid>,
     outer: JsonContainer,
     /// The first operation of a nested list, which was read to recognise the list.
-    first: Option<(Position, BTreeMap<String, Value>)>,
+    first_operation: Option<(Position, BTreeMap<String, Value>)>,
     /// The current client, if each client has its own list.
     client: Option<String>,
+    /// True if fractions and numbers beyond 64 bits stay numbers, because a user's model may
+    /// compute with them. Otherwise they become texts, which is enough to compare them.
     keeps_numbers: bool,
+    /// Warnings about the lines of prose that were skipped.
     remarks: Remarks,
-    /// The line on which the last record or message has ended.
+    /// The line on which the last record has ended.
     last_line: usize,
 }
 
-/// The fields that belong to an operation itself.
-const OWN_FIELDS: [Field; 6] = [Op, Client, Key, Input, Field::Value, Field::Result];
+/// The fields that show that an object is an operation, and not a wrapper.
+const OPERATION_FIELDS: [Field; 6] = [Op, Client, Key, Input, Field::Value, Field::Result];
 
-/// The syntax around the operations. It is `Unknown` before the first byte. With `Row`, the objects
-/// follow each other without an array. Otherwise, an array has just `Begun`, is being read
-/// (`Array`), or has `Ended`.
+/// The reader's position in the syntax around the records. The first character selects one of three
+/// paths:
+///
+/// ```text
+/// Unknown -> Standalone
+/// Unknown -> ArrayStart -> InArray -> Ended    and back to ArrayStart for a further array
+/// Unknown -> Standalone -> InField -> Ended    and back to InField for a further client
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum JsonContainer {
+    /// Before the first byte.
     Unknown,
-    Row,
-    Begun,
-    Array,
-    /// In an array that is a field, this many objects deep.
-    Inside(usize),
+    /// Among objects that follow each other without an array.
+    Standalone,
+    /// Right after the `[` of an outermost array, where no comma is expected.
+    ArrayStart,
+    /// In an outermost array, after its first element.
+    InArray,
+    /// In a wrapper's list, this many objects deep.
+    InField(usize),
+    /// After the `]`.
     Ended,
 }
 
@@ -62,7 +87,7 @@ impl<R: Read> JsonReader<R> {
             depth: 0,
             invalid: None,
             outer: Unknown,
-            first: None,
+            first_operation: None,
             client: None,
             keeps_numbers: false,
             remarks: Remarks::default(),
@@ -90,36 +115,42 @@ impl<R: Read> JsonReader<R> {
         }
     }
 
-    /// Reads an object as a row. If it `may_hold` a list of operations and does, returns `None`,
-    /// and keeps the first operation in `first`.
+    /// Reads an object as a row. `object_depth` is 1 for a record, and grows with each nested
+    /// object that may be a wrapper.
+    ///
+    /// With `may_wrap_list`, the object may turn out to be a wrapper. The result is then `None`.
+    /// The reader has stopped inside the list, and has kept its first element in `first_operation`.
     fn scan_object(
         &mut self,
         names: &mut Vec<String>,
-        depth: usize,
-        mut may_hold: bool,
+        object_depth: usize,
+        mut may_wrap_list: bool,
     ) -> ParseResult<Option<RawRow>> {
         let (place, mut fields) = (self.source.place(), Vec::with_capacity(names.len()));
         self.source.advance();
-        self.source.check_depth(depth)?;
-        // A list in an operation's own field, such as its value, is data. An object with a start time
-        // may be a transaction, whose steps have no times.
-        let mut has_begin = false;
+        self.source.check_depth(object_depth)?;
+        let mut has_start = false;
         while self.next_name(fields.is_empty())?.is_some() {
             let name = intern_name(names, &self.token, fields.len());
             let (next, place) = (self.skip_blanks()?, self.source.place());
-            let role = may_hold.then(|| Field::named(&names[name])).flatten();
-            may_hold &= !role.is_some_and(|it| OWN_FIELDS.contains(&it));
+            // Once the object has a field of an operation, it is no wrapper, and any list in it is
+            // data.
+            let role = may_wrap_list.then(|| Field::named(&names[name])).flatten();
+            may_wrap_list &= !role.is_some_and(|it| OPERATION_FIELDS.contains(&it));
             let value = match next {
-                Some(b'[') if may_hold => self.scan_array(&names[name], has_begin, depth)?,
-                Some(b'{') if may_hold => {
+                Some(b'[') if may_wrap_list => {
+                    self.scan_array(&names[name], has_start, object_depth)?
+                }
+                Some(b'{') if may_wrap_list => {
                     let mut names = Vec::new();
-                    let inner = self.scan_object(&mut names, depth + 1, true)?;
+                    let inner = self.scan_object(&mut names, object_depth + 1, may_wrap_list)?;
                     inner.map(|row| row.into_value(&names))
                 }
                 _ => Some(self.next_value()?),
             };
+            // `None`: the list of operations has been found.
             let Some(value) = value else { return Ok(None) };
-            has_begin |= role == Some(Start);
+            has_start |= role == Some(Start);
             fields.push(RawField {
                 name,
                 place,
@@ -147,28 +178,33 @@ impl<R: Read> JsonReader<R> {
         }
     }
 
-    /// Reads an array. If it contains operations, returns `None`, and keeps the first of them in
-    /// `first`.
+    /// Reads the array in the field `name` of a possible wrapper. If it begins with an operation,
+    /// stops there, keeps that operation in `first_operation`, and returns `None`. `has_start` is
+    /// true if the enclosing object has a start time.
     fn scan_array(
         &mut self,
         name: &str,
-        has_begin: bool,
-        depth: usize,
+        has_start: bool,
+        object_depth: usize,
     ) -> ParseResult<Option<Value>> {
+        // An object with a start time may be a transaction. Its steps look like operations, but
+        // have no times.
+        let is_step =
+            |fields: &BTreeMap<String, Value>| has_start && !has_role(fields, &[Start, End, Time]);
+
         self.enter()?;
         let mut values = Vec::new();
         while let Some(place) = self.next_element(b']', values.is_empty())? {
             match self.next_value()? {
                 Value::Map(fields)
-                    if values.is_empty()
-                        && is_operation(&fields)
-                        && (!has_begin || has_role(&fields, &[Start, End, Time])) =>
+                    if values.is_empty() && is_operation(&fields) && !is_step(&fields) =>
                 {
                     self.depth -= 1;
                     // Unless the field has a usual name for a list, such as `ops`, it names a
                     // client.
                     self.client = (!synonyms::matches("list", "field", name)).then(|| name.into());
-                    (self.first, self.outer) = (Some((place, fields)), Inside(depth));
+                    (self.first_operation, self.outer) =
+                        (Some((place, fields)), InField(object_depth));
                     return Ok(None);
                 }
                 value => values.push(value),
@@ -178,14 +214,16 @@ impl<R: Read> JsonReader<R> {
         Ok(Some(Value::List(values)))
     }
 
-    /// Skips the rest of `depth` objects, up to the next client's list. Refuses any other list.
-    fn leave_objects(&mut self, depth: usize) -> ParseResult<()> {
-        for left in (1..=depth).rev() {
+    /// After a wrapper's list, skips the rest of the objects around it. Stops early in the next
+    /// client's list. Refuses any other list of operations, which would otherwise be lost.
+    fn leave_objects(&mut self, object_depth: usize) -> ParseResult<()> {
+        for left in (1..=object_depth).rev() {
             while self.next_name(false)?.is_some() {
                 let name = String::from_utf8_lossy(&self.token).into_owned();
                 let (next, place) = (self.skip_blanks()?, self.source.place());
                 if self.client.is_some() && next == Some(b'[') {
-                    let Some(list) = self.scan_array(&name, false, left)? else {
+                    let has_start = false;
+                    let Some(list) = self.scan_array(&name, has_start, left)? else {
                         return Ok(());
                     };
                     if has_operations(&list) {
@@ -204,8 +242,8 @@ impl<R: Read> JsonReader<R> {
     }
 
     pub(super) fn next_value(&mut self) -> ParseResult<Value> {
-        let (first, place) = (self.skip_blanks()?, self.source.place());
-        match first {
+        let (next, place) = (self.skip_blanks()?, self.source.place());
+        match next {
             Some(b'"') => {
                 self.source.advance();
                 self.read_string()?;
@@ -213,11 +251,15 @@ impl<R: Read> JsonReader<R> {
             }
             Some(b'[') => self.read_array(),
             Some(b'{') => self.read_object(),
+            // The fast path, for a plain whole number.
             Some(_) if let Some(number) = self.source.read_digits(is_number_byte) => {
                 Ok(Value::Int(number))
             }
-            Some(b'-' | b'0'..=b'9' | b'I' | b'N') if self.keeps_numbers => self.read_exact(place),
-            Some(b'-' | b'0'..=b'9') => self.read_number(place),
+            // `I` and `N` begin `Infinity` and `NaN`.
+            Some(b'-' | b'0'..=b'9' | b'I' | b'N') if self.keeps_numbers => {
+                self.read_number_as_number(place)
+            }
+            Some(b'-' | b'0'..=b'9') => self.read_number_or_text(place),
             Some(b'a'..=b'z' | b'N') => {
                 self.read_token(|byte| byte.is_ascii_alphanumeric())?;
                 match self.token.as_slice() {
@@ -238,13 +280,15 @@ impl<R: Read> JsonReader<R> {
             .take_while(&mut self.token, TOKEN_MAX, "a number", is_part)
     }
 
-    fn read_exact(&mut self, place: Position) -> ParseResult<Value> {
+    /// Reads a number of any size or precision, for `keeps_numbers`.
+    fn read_number_as_number(&mut self, place: Position) -> ParseResult<Value> {
         self.read_token(is_number_byte)?;
         let number = utf8(&self.token, place)?;
         Value::number(number).ok_or_else(|| place.expected(format!("a number, found {number}")))
     }
 
-    fn read_number(&mut self, place: Position) -> ParseResult<Value> {
+    /// Reads a number. It becomes a text unless it is whole and fits 64 bits.
+    fn read_number_or_text(&mut self, place: Position) -> ParseResult<Value> {
         self.read_token(|byte| byte.is_ascii_digit() || b"+-.eE".contains(&byte))?;
         let number = utf8(&self.token, place)?;
         let unsigned = number.strip_prefix('-').unwrap_or(number);
@@ -256,11 +300,13 @@ impl<R: Read> JsonReader<R> {
         let Ok(float) = serde_json::from_str::<f64>(number) else {
             return Err(place.expected(format!("a number, found {number}")));
         };
-        // Some languages write whole numbers as `1.0`, and spreadsheets as `1.00E+00`. From twelve digits
-        // on, spreadsheets round.
-        let is_small = float.abs() < 1e11 && float.fract() == 0.0 && number.len() < 16;
+
+        // Some languages write whole numbers as `1.0`, and spreadsheets as `1.00E+00`. The second
+        // form is exact only below twelve digits, because spreadsheets round from there on. Its
+        // text must also be short, or the float may have dropped a tiny fraction.
+        let is_exact = float.abs() < 1e11 && float.fract() == 0.0 && number.len() < 16;
         let whole = number.strip_suffix(".0").and_then(|it| it.parse().ok());
-        if let Some(whole) = whole.or(is_small.then_some(float as i64)) {
+        if let Some(whole) = whole.or(is_exact.then_some(float as i64)) {
             return Ok(Value::Int(whole));
         }
         // A large number with an exponent has probably lost digits.
@@ -284,12 +330,15 @@ impl<R: Read> JsonReader<R> {
             if !source.eat(b'\\')? {
                 return Err(source.expected("the end of a string"));
             }
-            // `"/ "` says that a slash can be escaped. It is also a part of the error's list of
-            // escapes.
-            bytes.extend(source.read_escape("/ ")?.encode_utf8(&mut [0; 4]).bytes());
+            // Unlike EDN, JSON can escape a slash. An error lists the escapes with a space after
+            // each, and this text goes into that list.
+            let extra_escapes = "/ ";
+            let escaped = source.read_escape(extra_escapes)?;
+            bytes.extend(escaped.encode_utf8(&mut [0; 4]).bytes());
         }
     }
 
+    /// Skips the `[` or `{` of a value.
     fn enter(&mut self) -> ParseResult<()> {
         self.source.advance();
         self.depth += 1;
@@ -347,9 +396,9 @@ impl<R: Read> JsonReader<R> {
         Ok(Value::Map(map))
     }
 
-    /// Takes the operation in `first`, as a row.
+    /// Takes the operation in `first_operation`, as a row.
     fn take_first(&mut self, names: &mut Vec<String>) -> Option<RawRow> {
-        let (place, fields) = self.first.take()?;
+        let (place, fields) = self.first_operation.take()?;
         let (mut row, invalid) = (RawRow::new(place, fields, names), self.invalid.take());
         for field in &mut row.fields {
             // It is no longer known which field had the invalid number. That number became a text,
@@ -359,17 +408,19 @@ impl<R: Read> JsonReader<R> {
         Some(row)
     }
 
+    /// Reads an object as a row. Returns `None` if it is a wrapper, as `scan_object` does.
     fn read_record(
         &mut self,
         names: &mut Vec<String>,
-        may_hold: bool,
+        may_wrap_list: bool,
     ) -> ParseResult<Option<RawRow>> {
         self.source.begin_record();
-        // Make an error name the record's line. Only a record outside an array can be an unfinished
-        // last line.
+        // If a line is cut off, the parser takes the next line for its rest, and fails only there.
+        // `blame_record` moves the error back to the record's own line. It also recognises a
+        // cut-off last line, which is forgiven only outside an array.
         let row = self
-            .scan_object(names, 1, may_hold)
-            .map_err(|error| self.source.blame_record(error, self.outer == Row))?;
+            .scan_object(names, 1, may_wrap_list)
+            .map_err(|error| self.source.blame_record(error, self.outer == Standalone))?;
         if let Some(row) = &row {
             refuse_repeated_field(row, names)?;
         }
@@ -378,12 +429,13 @@ impl<R: Read> JsonReader<R> {
     }
 
     /// Skips the lines of plain text between records that are not in an array.
-    fn skip_messages(&mut self) -> ParseResult<()> {
+    fn skip_prose(&mut self) -> ParseResult<()> {
         while self.skip_blanks()?.is_some_and(|next| next != b'{') {
             let place = self.source.place();
             self.token.clear();
             (self.source).take_while(&mut self.token, TEXT_MAX, "a line", |byte| byte != b'\n')?;
-            if place.line == self.last_line || !is_message(&self.token) {
+            // Prose has a line of its own. Text right after a record is a sign of damage.
+            if place.line == self.last_line || !is_prose(&self.token) {
                 return Err(place.expected(EXAMPLE));
             }
             self.remarks.add(Remark::NoOperation, place.line);
@@ -391,54 +443,68 @@ impl<R: Read> JsonReader<R> {
         Ok(())
     }
 
-    /// Goes to the next element of the array, or of one that follows it.
+    /// Goes to the next element of the array, or of one that follows it. If there is none, `outer`
+    /// becomes `Ended`.
     fn enter_next_element(&mut self) -> ParseResult<()> {
         loop {
             let outer = self.outer;
-            if self.next_element(b']', outer == Begun)?.is_some() {
-                if outer == Begun {
-                    self.outer = Array;
+            if self.next_element(b']', outer == ArrayStart)?.is_some() {
+                if outer == ArrayStart {
+                    self.outer = InArray;
                 }
                 return Ok(());
             }
 
+            // This array has ended.
             self.outer = Ended;
-            if let Inside(depth) = outer {
-                return self.leave_objects(depth);
+            if let InField(object_depth) = outer {
+                return self.leave_objects(object_depth);
             }
             self.skip_blanks()?;
             if !self.source.eat(b'[')? {
                 return Ok(());
             }
-            self.outer = Begun;
+            self.outer = ArrayStart;
         }
     }
 
+    /// Reads the next record. Here, `None` means the end of the file.
     fn read_row(&mut self, names: &mut Vec<String>) -> ParseResult<Option<RawRow>> {
         // The first object may be an operation, or a wrapper around a list of them.
         if self.outer == Unknown {
             let next = self.skip_blanks()?;
-            self.outer = if self.source.eat(b'[')? { Begun } else { Row };
+            self.outer = if self.source.eat(b'[')? {
+                ArrayStart
+            } else {
+                Standalone
+            };
             if next == Some(b'{') {
-                return Ok(self.read_record(names, true)?.or_else(|| {
+                let may_wrap_list = true;
+                return Ok(self.read_record(names, may_wrap_list)?.or_else(|| {
                     // The fields around the list are not those of operations.
                     names.clear();
                     self.take_first(names)
                 }));
             }
         }
+
+        // Move to the start of the next record.
         match self.outer {
-            Row => self.skip_messages()?,
+            Standalone => self.skip_prose()?,
             Ended => {}
             _ => self.enter_next_element()?,
         }
+
+        // Only the first object of a file can be a wrapper.
+        let may_wrap_list = false;
         match (self.take_first(names), self.outer, self.skip_blanks()?) {
+            // The move has entered another client's list, and has already read its first record.
             (Some(row), ..) => Ok(Some(row)),
-            (_, Row | Ended, None) => Ok(None),
+            (_, Standalone | Ended, None) => Ok(None),
             (_, Ended, _) => Err(self
                 .source
                 .expected("nothing after the array of operations")),
-            (.., Some(b'{')) => self.read_record(names, false),
+            (.., Some(b'{')) => self.read_record(names, may_wrap_list),
             _ => Err(self.source.expected(EXAMPLE)),
         }
     }
@@ -463,7 +529,7 @@ const EXAMPLE: &str = r#"an object such as {"process":0,"type":"invoke","f":"rea
 
 /// Returns true if a line is prose. A line that may hold a record, or a fragment of one after a
 /// crash, is not.
-fn is_message(line: &[u8]) -> bool {
+fn is_prose(line: &[u8]) -> bool {
     let Ok(line) = str::from_utf8(line) else {
         return false;
     };
@@ -482,11 +548,13 @@ fn has_operations(list: &Value) -> bool {
     elements.iter().filter_map(Value::as_map).any(is_operation)
 }
 
-/// Returns true if an object looks like an operation. So does an object with a list of timed
-/// records, such as one client's calls, which `rows` unpacks.
+/// Returns true if an object can be an element of the list of operations. That is an operation, or
+/// a group such as `{"client":"a","calls":[…]}`, which the module `rows` later splits into its
+/// operations.
 fn is_operation(fields: &BTreeMap<String, Value>) -> bool {
     let has_part = has_role(fields, &[Key, Field::Value, Input, Field::Result, Client]);
-    has_part && has_role(fields, &[Op, Type, Start]) || fields.values().any(are_records)
+    let is_single = has_part && has_role(fields, &[Op, Type, Start]);
+    is_single || fields.values().any(are_records)
 }
 
 #[cfg(test)]

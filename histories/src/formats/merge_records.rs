@@ -1,5 +1,15 @@
-//! Merges the records that make up one operation: the steps of a transaction, or a request with its
-//! retries.
+//! Merges the records of an imported log that make up one operation: the steps of a transaction, or
+//! a request with its retries. The import calls this once the outcome of each record is known.
+//!
+//! A log has one of two layouts, which need different functions:
+//!
+//! - Each record is a whole call (`Whole`), with its argument in `value` and its response in
+//!   `answer`. `merge_retried_operations` and `merge_steps` apply.
+//! - Each record is an invocation or a completion (`End`). `merge_retried_events` applies.
+//!
+//! A response is *replayed* if the server recognised a retry, and repeated its earlier result
+//! without executing the request again. Some logs mark that, with a field such as
+//! `"replayed":true`.
 
 use std::collections::HashMap;
 
@@ -46,9 +56,11 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     if !has_ends && ids.values().all(|count| *count == 1) {
         return Ok(None);
     }
+
     // Sort by time, so that each client's steps follow its begin.
     let mut all = std::mem::take(records);
     all.sort_by_key(|it| it.begin);
+    // Both maps give a position in `transactions`: for a client's open transaction, and for an id.
     let mut open: HashMap<Option<Process>, usize> = HashMap::new();
     let mut by_id: HashMap<_, usize> = HashMap::new();
     let mut transactions: Vec<Vec<OpRecord>> = Vec::new();
@@ -77,10 +89,10 @@ pub(super) fn merge_steps(records: &mut Vec<OpRecord>) -> ParseResult<Option<Str
     Ok(Some(note))
 }
 
-/// Builds one `txn` record from its steps. `has_ends` is true if the file records commits or
-/// rollbacks.
+/// Builds one `txn` record from its steps, each of which becomes a micro-operation such as `["r",
+/// key, value]`. `has_ends` is true if the file records commits or rollbacks.
 fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
-    let mut micros = Vec::new();
+    let mut micro_ops = Vec::new();
     for step in &steps {
         // A failed step had no effect, whatever the outcome of the transaction.
         if txn_action(step) != TxnAction::Step || step.kind == Some(Kind::Fail) {
@@ -96,7 +108,7 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
             &step.value
         };
         let value = value.clone().unwrap_or_default();
-        micros.push(Value::List(vec![name.into(), key.clone(), value]));
+        micro_ops.push(Value::List(vec![name.into(), key.clone(), value]));
     }
     let end = steps.iter().find(|it| ends_txn(it));
     let kind = match (end, &*steps) {
@@ -121,8 +133,8 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     Ok(OpRecord {
         f: "txn".to_owned(),
         key: None,
-        answer: Some(Value::List(micros.clone())),
-        value: Some(Value::List(micros)),
+        answer: Some(Value::List(micro_ops.clone())),
+        value: Some(Value::List(micro_ops)),
         part: Whole,
         kind,
         end: ended,
@@ -130,17 +142,18 @@ fn merge_txn(steps: Vec<OpRecord>, has_ends: bool) -> ParseResult<OpRecord> {
     })
 }
 
-/// Merges a request and its retries into one operation. They come from one client, share an id, and
-/// make the same call. Returns the number of retries, and whether the responses say which ones were
-/// *replayed*: not executed again, but answered with the earlier result.
-pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
+/// Merges a request and its retries into one operation, in a log of whole calls. They come from one
+/// client, share an id, and make the same call. Returns the number of retries, and true if the log
+/// marks replayed responses.
+pub(super) fn merge_retried_operations(records: &mut Vec<OpRecord>) -> (usize, bool) {
     if records.iter().any(|it| it.extras().request.is_some()) {
         records.sort_by_cached_key(|it| it.begin);
     }
 
+    // For each request, the position of the attempt into which retries are merged.
     let mut first: HashMap<_, usize> = HashMap::new();
     let mut left_out = vec![false; records.len()];
-    let are_known = records.iter().any(|it| it.extras().replayed.is_some());
+    let are_replays_marked = records.iter().any(|it| it.extras().replayed.is_some());
     for place in 0..records.len() {
         let (before, rest) = records.split_at_mut(place);
         let record = &mut rest[0];
@@ -151,16 +164,21 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
         };
         let call = (record.f.clone(), record.key.clone(), record.value.clone());
         let request = (record.client, id, call);
-        // A repeated read is another operation, unless its response is marked as replayed.
-        let is_another = is_replayed == Some(false) || is_replayed.is_none() && is_query(&record.f);
+        // A repeated id is no retry if the log says that the request was executed again. Without
+        // such a mark, an update counts as a retry, and a read as another operation.
+        let is_another = match is_replayed {
+            Some(is_replayed) => !is_replayed,
+            None => is_query(&record.f),
+        };
         let earlier = first.get(&request).filter(|_| !is_another);
         let Some(&earlier) = earlier else {
             first.insert(request, place);
             continue;
         };
-        let begun = &mut before[earlier];
+        let attempt = &mut before[earlier];
         left_out[place] = true;
-        match (begun.kind, record.kind) {
+        match (attempt.kind, record.kind) {
+            // The earlier attempt succeeded, so the retry adds nothing.
             (Some(Kind::Ok), _) => {}
             // The earlier attempt had no effect, so the retry replaces it.
             (Some(Kind::Fail), _) => {
@@ -170,27 +188,29 @@ pub(super) fn merge_retries(records: &mut Vec<OpRecord>) -> (usize, bool) {
             }
             // The earlier outcome was unknown, so the operation lasts until the retry's response.
             (_, Some(Kind::Ok)) => {
-                begun.kind = record.kind;
-                begun.answer = record.answer.take();
-                begun.end = record.end;
-                begun.extras_mut().last_part = Some(record.source());
+                attempt.kind = record.kind;
+                attempt.answer = record.answer.take();
+                attempt.end = record.end;
+                attempt.extras_mut().last_part = Some(record.source());
             }
-            _ => begun.end = begun.end.max(record.end),
+            // The outcome is still unknown.
+            _ => attempt.end = attempt.end.max(record.end),
         }
     }
     let retries = left_out.iter().filter(|it| **it).count();
     remove_marked(records, left_out);
-    (retries, are_known)
+    (retries, are_replays_marked)
 }
 
+/// Removes each record for which `marks` has true.
 pub(super) fn remove_marked(records: &mut Vec<OpRecord>, marks: Vec<bool>) {
     let mut marks = marks.into_iter();
     records.retain(|_| marks.next() != Some(true));
 }
 
-/// Drops the invocations and completions of retries whose response was replayed. If the first
-/// attempt had an unknown outcome, the replayed response completes it.
-pub(super) fn without_repeats(pairs: PairedRecords) -> Vec<OpRecord> {
+/// Merges a request and its retries into one operation, in a log of invocations and completions.
+/// Only a call whose response is marked as replayed counts as a retry here.
+pub(super) fn merge_retried_events(pairs: PairedRecords) -> Vec<OpRecord> {
     let mut records = pairs.records;
     let is_replayed = |it: &OpRecord| it.extras().replayed == Some(true);
     if !records.iter().any(is_replayed) {
@@ -211,10 +231,10 @@ pub(super) fn without_repeats(pairs: PairedRecords) -> Vec<OpRecord> {
         match ended.get(&id) {
             Some(&first) if is_replayed(record) => {
                 left_out[begin] = true;
-                let is_known = records[first].kind == Some(Kind::Ok);
+                let has_succeeded = records[first].kind == Some(Kind::Ok);
                 // If the first attempt succeeded, drop the retry's completion. Otherwise drop the
                 // first completion, so that the retry's ends the operation.
-                left_out[if is_known { place } else { first }] = true;
+                left_out[if has_succeeded { place } else { first }] = true;
             }
             _ => drop(ended.insert(id, place)),
         }

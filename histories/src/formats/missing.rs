@@ -1,6 +1,12 @@
-//! Fills in the starts, ends and clients that a file leaves out, with a note that says how.
+//! Fills in the starts, ends and clients that an imported log leaves out. Each case adds a note to
+//! the report of `tribunal verify`.
 //!
-//! A missing start or end is as far away as possible, so that no possible order is excluded.
+//! A wrong guess must not cause a false violation. So each call is made as long as it can have
+//! been, given that a client makes one call at a time. Suppose that a client's calls have only the
+//! starts 10, 25 and 40, and the last start in the file is 90. They become 10–25, 25–40 and 40–90.
+//!
+//! `complete_calls` handles a log in which each record is a whole operation. `complete_events`
+//! handles a log in which each record is an invocation or a completion.
 
 use std::collections::HashMap;
 
@@ -27,16 +33,22 @@ pub(super) fn complete_calls(
     parsed: &mut RecordSet,
     history: &mut History,
 ) -> ParseResult<()> {
-    let lack_ends = records.len() > 1 && records.iter().all(|it| it.end.is_none());
+    let has_only_starts = records.len() > 1 && records.iter().all(|it| it.end.is_none());
     let missing = records.iter().filter(|it| it.begin.is_none()).count();
-    // Here, "ends" means both ends of a call: the flag says that some times were filled in.
-    parsed.decisions.lacks_ends = lack_ends || missing > 0;
-    if parsed.decisions.lacks_ends
-        && are_mixed(records, |it| it.end.or(it.begin))
+    let fills_in_times = has_only_starts || missing > 0;
+    // Despite its name, this flag covers missing starts too.
+    parsed.decisions.lacks_ends = fills_in_times;
+
+    // Filling in assumes that each client makes one call at a time. If a client's time goes back,
+    // several threads may share its name instead. Ask the user about that, unless the name of the
+    // client field, such as `thread`, or a flag has already ruled it out.
+    if fills_in_times
+        && has_time_going_back(records, |it| it.end.or(it.begin))
         && let Some(name) = parsed.undeclared_client_field()
     {
-        // The question matters only for an invalid verdict, and has no answers but those listed.
-        history.ask(order::ask_about_threads(name).limited_to(false, false));
+        // With threads, the calls only get longer, which cannot make a valid history invalid.
+        let (is_valid, is_open_ended) = (false, false);
+        history.ask(order::ask_about_threads(name).limited_to(is_valid, is_open_ended));
     }
 
     if missing > 0 {
@@ -49,7 +61,8 @@ pub(super) fn complete_calls(
         history.add_note(format!(
             "{which} no start: each may have begun as soon as its client was free"
         ));
-    } else if lack_ends {
+    } else if has_only_starts {
+        // If an unknown field has distinct times, it may hold the ends. Stop and ask the user then.
         ambiguity::ask_for_ends(records, records[0].place)?;
         fill_ends(records);
         history.add_note(
@@ -61,13 +74,13 @@ pub(super) fn complete_calls(
 
 /// Sets each missing start to the end of its client's previous call, or to 0.
 fn fill_begins(records: &mut [OpRecord]) {
-    for session in sessions(records, |it| it.end) {
-        let mut free = None;
-        for step in session {
-            for &at in &step {
-                records[at].begin = records[at].begin.or(free).or(Some(0));
+    for groups in calls_by_client(records, |it| it.end) {
+        let mut previous_end = None;
+        for group in groups {
+            for &at in &group {
+                records[at].begin = records[at].begin.or(previous_end).or(Some(0));
             }
-            free = records[step[0]].end;
+            previous_end = records[group[0]].end;
         }
     }
 }
@@ -75,20 +88,20 @@ fn fill_begins(records: &mut [OpRecord]) {
 /// Sets each end to the start of its client's next call, or to the last start in the file.
 fn fill_ends(records: &mut [OpRecord]) {
     let latest = records.iter().filter_map(|it| it.begin).max();
-    for session in sessions(records, |it| it.begin) {
-        let mut next = latest;
-        for step in session.iter().rev() {
-            for &at in step {
-                records[at].end = next;
+    for groups in calls_by_client(records, |it| it.begin) {
+        let mut next_begin = latest;
+        for group in groups.iter().rev() {
+            for &at in group {
+                records[at].end = next_begin;
             }
-            next = records[step[0]].begin;
+            next_begin = records[group[0]].begin;
         }
     }
 }
 
 /// Returns true if the time of some client goes back: the lines are out of order, or threads share
 /// its name.
-fn are_mixed(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<RawTime>) -> bool {
+fn has_time_going_back(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<RawTime>) -> bool {
     let mut latest = HashMap::new();
     let mut calls = records
         .iter()
@@ -96,29 +109,36 @@ fn are_mixed(records: &[OpRecord], time_of: fn(&OpRecord) -> Option<RawTime>) ->
     calls.any(|(client, time)| latest.insert(client, time) > Some(time))
 }
 
-/// Returns the positions of each client's calls, step by step. If the lines are mixed, the calls of
-/// one tick are one step, because nothing shows their order.
-fn sessions(
+/// The positions of those calls of a client that have no known order among themselves. Most groups
+/// have a single call.
+type CallGroup = Vec<usize>;
+
+/// Returns each client's calls in their order. A call without a client counts as a client of its
+/// own.
+///
+/// If two calls of a client have the same time, their lines normally show their order. But if some
+/// time goes back in the file, the lines prove nothing, so such calls form one group.
+fn calls_by_client(
     records: &[OpRecord],
     time_of: fn(&OpRecord) -> Option<RawTime>,
-) -> Vec<Vec<Vec<usize>>> {
-    let mut sessions = Vec::new();
+) -> Vec<Vec<CallGroup>> {
+    let mut all = Vec::new();
     let mut by_client: HashMap<u64, Vec<usize>> = HashMap::new();
     for (at, record) in records.iter().enumerate() {
         match record.client_number() {
             Some(client) => by_client.entry(client).or_default().push(at),
-            None => sessions.push(vec![vec![at]]),
+            None => all.push(vec![vec![at]]),
         }
     }
 
     let time_at = |at: &usize| time_of(&records[*at]);
-    let are_mixed = are_mixed(records, time_of);
+    let are_lines_mixed = has_time_going_back(records, time_of);
     for mut calls in by_client.into_values() {
         calls.sort_by_key(time_at);
-        let steps = calls.chunk_by(|one, other| are_mixed && time_at(one) == time_at(other));
-        sessions.push(steps.map(<[_]>::to_vec).collect());
+        let groups = calls.chunk_by(|one, other| are_lines_mixed && time_at(one) == time_at(other));
+        all.push(groups.map(<[_]>::to_vec).collect());
     }
-    sessions
+    all
 }
 
 /// Completes records that are each an invocation or a completion.
@@ -127,12 +147,16 @@ pub(super) fn complete_events(
     parsed: &mut RecordSet,
     history: &mut History,
 ) -> ParseResult<()> {
-    let (have_begins, is_nobodys) = (records.iter().any(is_begin), lack_clients(records));
-    if is_nobodys {
+    let (have_begins, has_no_clients) = (records.iter().any(is_begin), lack_clients(records));
+    if has_no_clients {
+        // Two invocations in a row need two clients. If an unknown field may name them, stop and
+        // ask the user.
         if let Some([_, second]) = records.windows(2).find(|both| both.iter().all(is_begin)) {
             ambiguity::ask_for_clients(records, second.place)?;
         }
-        // With invocations, all records belong to one client. Without, each gets its own.
+        // A completion finds its invocation by its client, so these records must share one. If
+        // there are only completions, nothing shows which calls overlapped. Each then gets its own
+        // client, so that all may overlap.
         for (record, number) in records.iter_mut().zip(0..) {
             record.client = Some(Process::Client(if have_begins { 0 } else { number }));
         }
@@ -140,16 +164,19 @@ pub(super) fn complete_events(
             history.add_note("no operation names its process, so all count as one client's");
         }
     }
+
+    // The log has only completions, so make up the invocations. Sort by time first, unless the user
+    // has passed `--order file`.
     if !have_begins && !records.is_empty() {
         parsed.decisions.lacks_ends = true;
-        let is_by_lines = parsed.words.meanings.order == Some(RealOrder::Lines);
+        let has_declared_line_order = parsed.words.meanings.order == Some(RealOrder::Lines);
         // A record of a single event keeps its time in `begin`, even if it is a completion.
-        if !is_by_lines && records.iter().all(|it| it.begin.is_some()) {
+        if !has_declared_line_order && records.iter().all(|it| it.begin.is_some()) {
             events::sort_mixed_lines(records)?;
             records.sort_by_key(|it| it.begin);
         }
         begin_all(records);
-        history.add_note(match is_nobodys {
+        history.add_note(match has_no_clients {
             true => "operations have no start: all may have overlapped",
             false => {
                 "operations have no start: each may have begun as soon as its process was free"
@@ -165,6 +192,7 @@ fn begin_all(records: &mut Vec<OpRecord>) {
     let ends = std::mem::take(records);
     // By client, the position at which its next operation may begin.
     let mut free: HashMap<Option<Process>, usize> = HashMap::new();
+    // For each completion, the invocations that go right before it.
     let mut begins: Vec<Vec<OpRecord>> = ends.iter().map(|_| Vec::new()).collect();
     for (place, end) in ends.iter().enumerate().filter(|(_, it)| !it.is_nemesis()) {
         let after = free.insert(end.client, place + 1).unwrap_or(0);

@@ -1,12 +1,24 @@
-//! Restores the zeros in files that leave them out, as Go does with `omitempty`: the first client,
-//! the time of the first calls, and the duration of a quick call.
+//! Restores the zeros in a log that leaves them out, as Go's `omitempty` does. Here, the first line
+//! lacks client 0 and start 0, and the last line lacks a duration of 0:
 //!
-//! A missing number is taken for 0 only if no record has a 0 there, and the others come close to it.
+//! ```text
+//! {"op":"write","value":1,"duration_ms":2}
+//! {"client":1,"op":"write","value":2,"start":3,"duration_ms":1}
+//! {"client":2,"op":"read","result":2,"start":5}
+//! ```
 //!
-//! A missing client is client 0 if all other clients have numbers. The missing times of the first
-//! lines are 0 if the log counts from 0. A missing duration may be 0 if the other durations are
-//! whole numbers down to 1 or 2. It counts as 0 if the call has an outcome or has read a value.
-//! Otherwise the user gets a question.
+//! A field can also be missing by mistake. So it is taken for 0 only if no record has an explicit 0
+//! in it, and 0 fits the other records:
+//!
+//! | missing | counts as 0 if |
+//! |---|---|
+//! | a client | all other clients have numbers |
+//! | a time | the other times start near 0, and the record is among the first |
+//! | a duration | the other durations are whole numbers, and the shortest is 1 or 2 |
+//!
+//! A call without a duration may also have never ended. If nothing else shows that it ended, the
+//! history gets a question: `tribunal verify` tries both meanings, and asks the user if the
+//! verdicts differ.
 
 use std::sync::Arc;
 
@@ -21,15 +33,14 @@ use crate::objects::is_query;
 use crate::origin::FileLines;
 use crate::{Choice, Kind, Process, Question, Value};
 
-/// The latest that the first recorded time may be, for missing times to count as 0. It is in
-/// *ticks*, the unit of the file's times.
+/// A log counts from 0 if its earliest written time is at most this, in the file's own unit. Times
+/// since 1970 are far larger.
 const FIRST_TIME_MAX: i128 = 100_000;
 
-/// The maximum number of records without times. No real log has more calls in its first tick.
+/// The maximum number of records without times. No real log has more calls at time 0.
 const UNTIMED_MAX: usize = 10_000;
 
-/// The longest that the shortest duration may be, in the unit of the file's durations. Above this,
-/// no duration was rounded to 0.
+/// If even the shortest written duration is above this, no call was quick enough to be logged as 0.
 const SHORTEST_DURATION_MAX: f64 = 2.0;
 
 #[derive(Default)]
@@ -38,8 +49,8 @@ pub(super) struct OmittedZeros {
     untimed: Vec<u32>,
     /// The error for the first of those records, in case their times are not zeros.
     error: Option<ParseError>,
-    /// True if a zero was filled in or asked about. That decision needs all records, so such a file
-    /// is not read in batches.
+    /// True if a zero was filled in or asked about. That decision needs all records at once, so
+    /// such a file is loaded into memory, and not streamed.
     pub(super) are_suspected: bool,
 }
 
@@ -65,9 +76,10 @@ impl OmittedZeros {
         self.error.take().unwrap_or(later)
     }
 
-    /// Accepts the records without times, if they are the first of their file in a log that counts
-    /// from 0. A call with a duration may come later in the file, because it may have ended late.
-    /// It must still be the first call of its client.
+    /// Decides whether the records without times began at time 0, and returns the deferred error if
+    /// not. Each must be among the first calls of its client, and the log must count from 0.
+    ///
+    /// Times are not normalised yet, so a time that is written as 1 is `UNIT` here.
     pub(super) fn confirm_times(
         &mut self,
         records: &[OpRecord],
@@ -77,23 +89,29 @@ impl OmittedZeros {
             return Ok(());
         };
 
-        let (mut timed_clients, mut timed_files) = (FxHashSet::default(), FxHashSet::default());
+        let mut timed_clients = FxHashSet::default();
+        // The files that have had a time above 1. A time of exactly 1 does not count: a very short
+        // call may begin at 0, and be logged among the calls at 1.
+        let mut advanced_files = FxHashSet::default();
         let mut earliest = None::<i128>;
         for record in records.iter().filter(|it| !it.is_nemesis()) {
             let (file, _) = files.locate(record.place.line);
             if self.untimed.binary_search(&record.number).is_ok() {
-                let is_late = record.extras().duration.is_none() && timed_files.contains(&file);
-                match is_late || timed_clients.contains(&record.client) {
-                    true => return Err(error),
-                    false => continue,
+                // A line is usually written when its call ends. So a long call from time 0 may come
+                // late in its file, but a call without a duration must come before the time
+                // advances.
+                let is_too_late =
+                    record.extras().duration.is_none() && advanced_files.contains(&file);
+                if is_too_late || timed_clients.contains(&record.client) {
+                    return Err(error);
                 }
+                continue;
             }
+
             timed_clients.insert(record.client);
             let times = record.begin.into_iter().chain(record.end);
-            // A call shorter than a tick may begin in the first tick, and end among the calls of
-            // the second.
             if times.clone().any(|it| it > UNIT) {
-                timed_files.insert(file);
+                advanced_files.insert(file);
             }
             earliest = times.chain(earliest).min();
             // Times are restored only in files whose records are whole operations, rather than
@@ -110,14 +128,14 @@ impl OmittedZeros {
 
     /// Gives the records without a client the number 0, if all others have other numbers.
     pub(super) fn fill_clients(&mut self, records: &mut [OpRecord]) {
-        let is_other = |it: &OpRecord| {
+        let fits_client_zero = |it: &OpRecord| {
             // Clients with names are numbered from `FIRST_NAMED`, so this accepts only real numbers
             // above 0.
             it.client_number()
                 .is_none_or(|it| (1..FIRST_NAMED).contains(&it))
         };
-        let has_own_call = |it: &OpRecord| it.client.is_none() && it.part != End;
-        if !records.iter().any(has_own_call) || !records.iter().all(is_other) {
+        let is_call_without_client = |it: &OpRecord| it.client.is_none() && it.part != End;
+        if !records.iter().any(is_call_without_client) || !records.iter().all(fits_client_zero) {
             return;
         }
 
@@ -129,6 +147,9 @@ impl OmittedZeros {
 
     /// Gives the duration 0 to calls that lack one and whose outcome is not marked as unknown.
     /// Returns a question if they may also be calls that never ended.
+    ///
+    /// A call that has surely ended always gets the 0. For the others, the user can decide with a
+    /// flag such as `--outcome without-duration_ms=ok`, or `=info` for calls that never ended.
     pub(super) fn fill_durations(
         &mut self,
         records: &mut [OpRecord],
@@ -153,34 +174,33 @@ impl OmittedZeros {
 
         // If some have surely ended, the others probably have too.
         let has_ended = Vec::from_iter(lacking.iter().map(|it| has_surely_ended(it, words)));
-        let likely = if has_ended.contains(&true) {
+        let assumed = if has_ended.contains(&true) {
             Kind::Ok
         } else {
             Kind::Info
         };
         let name = fields.name_of_duration();
         let word = format!("without-{name}");
-        let said = words.user_outcome(&word);
-        let question = (said.is_none() && has_ended.contains(&false)).then(|| {
+        let declared = words.user_outcome(&word);
+        let question = (declared.is_none() && has_ended.contains(&false)).then(|| {
             let topic = format!(
                 "whether the calls that lack `{name}` never ended (info), or took no time (ok), since no \
                  other call has a duration of 0"
             );
-            let other = if likely == Kind::Ok { Kind::Info } else { Kind::Ok };
-            let answers = [likely, other].map(|it| Choice::Outcome(word.clone(), it));
-            // The question matters only for a valid verdict if the calls count as unfinished, and
-            // otherwise only for an invalid one. It has no further answers.
-            Question::new(topic, answers).limited_to(likely == Kind::Info, false)
+            let other = if assumed == Kind::Ok { Kind::Info } else { Kind::Ok };
+            let answers = [assumed, other].map(|it| Choice::Outcome(word.clone(), it));
+            // A call that never ends allows more orders than a call that took no time. So assuming
+            // `info` can only hide a violation, and assuming `ok` can only invent one.
+            let (is_valid, is_open_ended) = (assumed == Kind::Info, false);
+            Question::new(topic, answers).limited_to(is_valid, is_open_ended)
         });
 
         let zero = RawDuration::new(&Value::Int(0), fields);
         for (record, has_ended) in lacking.iter_mut().zip(has_ended) {
-            match said {
-                _ if has_ended || said.unwrap_or(likely) == Kind::Ok => {
-                    record.extras_mut().duration.clone_from(&zero);
-                }
-                Some(outcome) => record.kind = Some(outcome),
-                None => {}
+            if has_ended || declared.unwrap_or(assumed) == Kind::Ok {
+                record.extras_mut().duration.clone_from(&zero);
+            } else if let Some(outcome) = declared {
+                record.kind = Some(outcome);
             }
         }
         question
@@ -189,13 +209,15 @@ impl OmittedZeros {
 
 /// Returns true if a call has an outcome, or is a read that returned a value.
 fn has_surely_ended(record: &OpRecord, words: &mut Vocabulary) -> bool {
+    // `combine` interprets fields such as `status` and `error`. `Absent` means "not found".
     let meaning = words.combine(&record.extras().statuses, record.place);
     let is_answered = record.answer.as_ref().is_some_and(|it| *it != Value::Null);
-    record.kind.is_some()
-        || matches!(meaning, Ok(Meaning::Outcome(_) | Meaning::Absent))
-        || is_query(&record.f) && is_answered
+    let has_outcome =
+        record.kind.is_some() || matches!(meaning, Ok(Meaning::Outcome(_) | Meaning::Absent));
+    has_outcome || (is_query(&record.f) && is_answered)
 }
 
+/// Returns true if a call has one time and no duration, and no unknown outcome explains that.
 fn lacks_duration(record: &OpRecord, words: &mut Vocabulary) -> bool {
     let extras = record.extras();
     let has_one_time = record.begin.is_some() != record.end.is_some();

@@ -1,22 +1,36 @@
-//! The one place that decides which call of a log precedes which.
+//! Decides which call of an imported log precedes which. The input is calls with their times and
+//! clients. The output is a sequence of events, each with a process, for the checkers.
 //!
-//! A recorded time is an interval as wide as its resolution, so equal times prove nothing. One call
-//! precedes another only if
+//! A recorded time stands for a whole *tick* of its clock, such as a millisecond, so equal times
+//! prove no order. One call precedes another only if
 //!
-//! - it ended at an earlier time than the other began,
+//! - it ended in an earlier tick than the other began,
 //! - the order of the lines is known to be real ([`events`]), or
-//! - both belong to one session ([`turns`]).
+//! - both belong to one *session*: a client that makes one call at a time ([`turns`]). A client in
+//!   the log need not be a session, because several threads may share its name.
 //!
-//! A history is a sequence of events, and a sequence cannot express all of this at once. A session
-//! takes a *turn* when it ends one call and begins the next in the same tick. If the sessions `a`
-//! and `b` each take a turn in the same tick, any sequence also puts a call of one before a call of
-//! the other (Fishburn, "Intransitive Indifference with Unequal Indifference Intervals", 1970,
-//! theorem 4).
+//! A sequence of events cannot express all of this at once. Take two sessions, with these times:
 //!
-//! So a file is read with more order than it proves, or with less: [`Ties`] chooses. More order can
-//! only show that the history is valid, and less order only that it is invalid. Each choice gives
-//! another *reading* of the file. The checker of linearizability can also recover the proved order
-//! from a guessed one, by the times and the processes of its events.
+//! ```text
+//! a:  a1 from 1 to 5, then a2 from 5 to 9
+//! b:  b1 from 2 to 5, then b2 from 5 to 8
+//! ```
+//!
+//! Each takes a *turn* in tick 5: it ends one call and begins the next. The log proves only that a1
+//! precedes a2, and b1 precedes b2. But a sequence must put one turn first. If it is a's, a1 also
+//! precedes b2. Otherwise b1 also precedes a2 (Fishburn, "Intransitive Indifference with Unequal
+//! Indifference Intervals", 1970, theorem 4). Such a tick is *tied*.
+//!
+//! So the history gets either more order than the log proves, or less, and [`Ties`] chooses which:
+//!
+//! - More: *guess* which turn came first. A valid verdict is then certain, but a violation may be
+//!   due to the guess.
+//! - Less: move a2 and b2 to new processes, so that all four calls overlap. A violation is then
+//!   certain, but a valid verdict may have missed one.
+//!
+//! `tribunal verify` begins with a guess, and tries other choices if it finds a violation. The
+//! checker of linearizability can also recover the proved order from a guessed one, by the times
+//! and the processes of its events.
 
 pub(crate) mod events;
 mod processes;
@@ -41,14 +55,14 @@ pub enum Ties {
     /// Use only the order that the file proves. A client may become several processes. A violation
     /// is certain.
     Proved,
-    /// Also keep the order of one client's calls. The number selects one of the clients that take
-    /// turns in the same ticks, and is below [`OpenOrder::tied_clients`].
+    /// Like `Proved`, but one client keeps its turns even in tied ticks. The number is its position
+    /// among the clients with such turns, and is below [`OpenOrder::tied_clients`].
     OfClient(usize),
-    /// Keep the order of every client's calls, which also orders some calls of different clients. A
-    /// valid verdict is certain.
+    /// Keep every client's turns, and make the most likely guess: order the turns of a tied tick by
+    /// their lines. A valid verdict is certain.
     Guessed,
-    /// Use the guess with this number, below [`OpenOrder::guesses`]. A violation is certain if
-    /// every guess has one.
+    /// Keep every client's turns, and make one of all possible guesses. The number selects the
+    /// guess, and is below [`OpenOrder::guesses`]. A violation is certain if every guess has one.
     Candidate(usize),
 }
 
@@ -62,28 +76,31 @@ pub enum RealOrder {
     Times,
 }
 
-/// The uncertainty that a file leaves about the order of its calls.
+/// The uncertainty that a file leaves about the order of its calls. It tells `verify` which other
+/// choices of [`Ties`] are worth trying, and which questions to ask the user.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OpenOrder {
     /// True if the history has an order that the file does not prove.
     pub is_guessed: bool,
-    /// The number of readings with [`Ties::OfClient`] that have more order than [`Ties::Proved`].
+    /// The number of choices of [`Ties::OfClient`] that have more order than [`Ties::Proved`].
     pub tied_clients: usize,
-    /// The number of readings with [`Ties::Candidate`], among which is the real order.
+    /// The number of choices of [`Ties::Candidate`], among which is the real order.
     pub guesses: usize,
-    /// The question to ask before a violation in these readings counts. The violation is real under
-    /// the first answer.
+    /// Set if the clients' turns are likely but not proved, for example because threads may share a
+    /// name. A violation that depends on them counts only if the user confirms this question's
+    /// first answer.
     pub about_sessions: Option<Question>,
-    /// The question to ask if the guess is the order of the lines. The first answer says that this
-    /// order is real.
+    /// Set if events with equal times may have happened in the order of their lines. The question's
+    /// first answer says that they did.
     pub about_lines: Option<Question>,
-    /// [`OpenOrder::about_sessions`] in the form for reports, in which each answer is the text of
-    /// its command-line flags.
+    /// A copy of [`OpenOrder::about_sessions`], with each answer as the text of its command-line
+    /// flags.
     pub doubt: Option<OpenQuestion>,
-    /// [`OpenOrder::about_lines`] with flags for answers.
+    /// The same kind of copy of [`OpenOrder::about_lines`].
     pub doubt_about_lines: Option<OpenQuestion>,
-    /// The text of a pipe whose order was guessed, for [`Input::of_text`](super::Input::of_text).
+    /// The text of a pipe whose order was guessed. A pipe cannot be read again for another choice
+    /// of [`Ties`], so [`Input::of_text`](super::Input::of_text) reads this copy.
     pub piped_text: Option<Arc<[u8]>>,
 }
 
@@ -91,14 +108,15 @@ pub struct OpenOrder {
 #[derive(Default)]
 pub(super) struct Evidence {
     pub(super) ties: Option<Ties>,
-    /// With [`Ties::Proved`], the client whose calls keep their order even in ticks in which others
-    /// take a turn.
+    /// With [`Ties::Proved`], a client that keeps its turns even in tied ticks. This is for a
+    /// caller that knows the client. [`Ties::OfClient`] is for one that tries them all.
     pub(super) favoured_client: Option<u64>,
+    /// The user's `--order`.
     pub(super) declared: Option<RealOrder>,
     /// The field with the clients' names, unless each name is known to be one session.
     pub(super) client_field: Option<String>,
     pub(super) slack: Slack,
-    /// The resolution of each client whose times have fewer digits than others.
+    /// The length of a tick for each client whose times have fewer digits than others.
     pub(super) coarse_clients: BTreeMap<Option<u64>, u64>,
     /// True if the file has Jepsen's `:index`, which counts events as they happen.
     pub(super) is_indexed: bool,
@@ -106,8 +124,8 @@ pub(super) struct Evidence {
     pub(super) has_several_files: bool,
 }
 
-/// The distance by which one end of each call was moved outwards, because it was computed from a
-/// rounded duration.
+/// The most by which a call may look longer than it was. If a log has one time and a rounded
+/// duration for each call, the import computes the other end, and moves it outwards to be safe.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Slack {
     #[default]
@@ -125,8 +143,9 @@ impl Evidence {
         !self.coarse_clients.is_empty() && self.declared.is_none()
     }
 
-    /// Asks about the order that is likely, but not proved.
-    fn doubt(&self, turns: &Turns) -> Option<Question> {
+    /// Returns a question if the turns are likely, but not proved. Either some clocks seem coarser
+    /// than others, or threads may share a client's name.
+    fn question_about_turns(&self, turns: &Turns) -> Option<Question> {
         if self.has_mixed_resolutions() {
             let topic =
                 "whether the times that have fewer digits than others are exact, and not rounded";
@@ -150,7 +169,9 @@ pub(super) fn ask_about_threads(client_field: &str) -> Question {
     )
 }
 
-/// Sorts calls by their starts, and gives each its process.
+/// Decides which turns to keep, by `evidence.ties`. Then sorts the calls by their starts, and gives
+/// each its process. A call with a kept turn stays on the process of its client's previous call.
+/// Returns the client of each process that was added.
 pub(super) fn order_calls(
     calls: &mut [CallSpan],
     evidence: &Evidence,
@@ -162,11 +183,14 @@ pub(super) fn order_calls(
     }
 
     let turns = Turns::find(calls, evidence.slack);
-    let (tied, doubt) = (turns.tied_clients(), evidence.doubt(&turns));
+    let tied = turns.tied_clients();
+    let question = evidence.question_about_turns(&turns);
+    // `apply` keeps the turns of all untied ticks, and in tied ticks those of the clients that its
+    // closure accepts. `follow_lines` and `interleave` then order the turns within each tied tick.
     match evidence.ties() {
         Ties::Proved if evidence.has_mixed_resolutions() => widen(calls, evidence),
         // Threads may share a name, so no turn is proved.
-        Ties::Proved if doubt.is_some() => {}
+        Ties::Proved if question.is_some() => {}
         Ties::Proved => turns.apply(calls, |client| Some(client) == evidence.favoured_client),
         Ties::OfClient(number) => turns.apply(calls, |client| tied.get(number) == Some(&client)),
         Ties::Guessed => {
@@ -182,13 +206,14 @@ pub(super) fn order_calls(
         calls.sort_by_key(|it| it.begin);
     }
 
-    // In doubt, the proved order has no turns at all. So at least one reading has more order.
-    let tied_clients = tied.len().max(usize::from(doubt.is_some()));
+    // With a question, `Proved` keeps no turn at all, whereas `OfClient(0)` keeps those of untied
+    // ticks. So that choice has more order even if no tick is tied.
+    let tied_clients = tied.len().max(usize::from(question.is_some()));
     history.open_order = OpenOrder {
         is_guessed: evidence.ties() == Ties::Guessed && tied_clients > 0,
         tied_clients,
-        doubt: doubt.as_ref().map(OpenQuestion::from),
-        about_sessions: doubt,
+        doubt: question.as_ref().map(OpenQuestion::from),
+        about_sessions: question,
         guesses: turns.count_guesses(),
         ..OpenOrder::default()
     };
@@ -218,7 +243,7 @@ pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
     let mut ordered = Vec::with_capacity(2 * calls.len());
     let mut waiting = calls.iter().zip(0..).peekable();
     let mut ends = BinaryHeap::new();
-    // Each round emits all events of the next tick.
+    // Each iteration emits all events of the next tick.
     loop {
         let next_begin = waiting.peek().map(|(call, _)| call.begin);
         let next_end = ends.peek().map(|Reverse((end, _))| *end);
@@ -246,7 +271,8 @@ pub(super) fn order_events(calls: &[CallSpan]) -> Vec<(u32, Kind)> {
     }
 }
 
-/// Orders the events of one tick: the starts first, then the turns, and then the ends.
+/// Orders the events of one tick: the starts first, then the turns, and then the ends. That makes
+/// as many calls overlap as the turns allow.
 fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
     let process_of = |(place, _): &(u32, Kind)| calls[*place as usize].process();
     events.sort_unstable_by_key(|event| (process_of(event), *event));
@@ -272,34 +298,40 @@ fn order_tick(events: &mut [(u32, Kind)], calls: &[CallSpan]) {
     }
 }
 
-/// Warns of a clock that orders little, because most calls share their start and their end with
-/// those of another client. If the clock orders almost nothing, the verdict cannot be valid.
-/// Returns true for either kind of clock.
+/// Warns of a clock that is too coarse to order the calls, as when a test of a few seconds logs
+/// whole seconds. The sign is that most calls are short, and have the same start and end as a call
+/// of another client. If the clock orders almost nothing, a valid verdict becomes unknown. Returns
+/// true in both cases.
 ///
 /// Sorts the calls by their times and clients.
 pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> bool {
+    /// Microseconds and nanoseconds since 1970 exceed this, so larger times come from a real clock.
+    const REAL_CLOCK_MIN: u64 = 10_u64.pow(15);
+
     calls.sort_unstable_by_key(|it| (it.begin, it.end, it.client));
-    let ticks = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
-    let digit = times::decimal_tick(
+    // The groups of calls that have the same start and the same end.
+    let groups = calls.chunk_by(|one, other| (one.begin, one.end) == (other.begin, other.end));
+    // The clock's tick, judging by the zeros at the end of all times.
+    let tick = times::decimal_tick(
         calls
             .iter()
             .flat_map(|it| it.end.into_iter().chain([it.begin])),
     );
-    let is_tie = |tick: &&[CallSpan]| {
-        let (first, last) = (tick[0], tick[tick.len() - 1]);
-        // A call longer than one tick really overlaps others. Only large times come from a real
-        // clock: microseconds and nanoseconds since 1970 exceed 10^15. Smaller times may be made
-        // up, such as the numbers of steps.
-        let longest = if first.begin > 10_u64.pow(15) {
-            digit
+    let is_due_to_clock = |group: &&[CallSpan]| {
+        let (first, last) = (group[0], group[group.len() - 1]);
+        // Calls that last longer than a tick really overlap. Small times may be made up, such as
+        // the numbers of steps, and there two calls from 1 to 2 are meant to overlap too.
+        let short_max = if first.begin > REAL_CLOCK_MIN {
+            tick
         } else {
             0
         };
-        first.end.is_some_and(|end| end - first.begin <= longest)
-            && tick.len() > 1
-            && (first.client.is_none() || first.client != last.client)
+        let is_short = first.end.is_some_and(|end| end - first.begin <= short_max);
+        let has_several_clients = first.client.is_none() || first.client != last.client;
+        is_short && group.len() > 1 && has_several_clients
     };
-    let tied: usize = ticks.clone().filter(is_tie).map(<[_]>::len).sum();
+    let unordered: usize = groups.clone().filter(is_due_to_clock).map(<[_]>::len).sum();
+
     let ordered = calls
         .windows(2)
         .filter(|both| both[0].end < Some(both[1].begin));
@@ -309,16 +341,16 @@ pub(super) fn note_coarseness(calls: &mut [CallSpan], history: &mut History) -> 
          one had ended; finer times may show a violation"
     );
 
-    if all <= 2 || tied * 2 <= all {
+    if all <= 2 || unordered * 2 <= all {
         return false;
     }
     // With at most three distinct spans, a valid verdict would mean nothing.
-    if ticks.count() > 3 {
+    if groups.count() > 3 {
         history.warnings.push(text);
     } else {
         let topic = format!("the order of the operations: {text}");
-        // `true`: the question matters only if the verdict is valid.
-        history.ask(Question::without_answers(topic, true));
+        let is_valid = true;
+        history.ask(Question::without_answers(topic, is_valid));
     }
     true
 }

@@ -1,11 +1,24 @@
-//! Pass 4 of the import: decides the outcome of each operation (ok, fail or info), and its
-//! response.
+//! Decides the outcome of each operation in an imported log (ok, fail or info), and its response.
+//! This is the last of the import's four passes. The file also holds `Meanings`, the user's flags
+//! for the import.
 //!
-//! A response may also carry the outcome: as a word such as `timeout`, as an object around the
-//! value, or as one of the many ways to say no. A text that some client wrote is always a value,
-//! even if it looks like such a word. So is an object, in a file where clients write objects.
+//! Logs state outcomes in many ways:
 //!
-//! In the names of this module, an *answer* is the response of the system under test.
+//! | record | outcome | response |
+//! |---|---|---|
+//! | `{"op":"read","result":7}` | ok | 7 |
+//! | `{"op":"read","status":404}` | ok | nil: a *miss*, which is a read that found nothing |
+//! | `{"op":"read","result":{"ok":true,"value":7}}` | ok | 7 |
+//! | `{"op":"write","value":7,"result":"timeout"}` | info | |
+//! | `{"op":"write","value":7,"status":409}` | fail | |
+//!
+//! So the status fields decide first, and the response may then revise the outcome. A text that
+//! some client wrote is always a value, even if it is `timeout`. So is an object, in a file where
+//! clients write objects.
+//!
+//! The earlier passes have made *records*. Each is an invocation (`Begin`), a completion, or a
+//! whole operation (`Whole`). In the names of this module, an *answer* is the response of the
+//! system under test.
 
 mod answer;
 pub(super) mod empty_takes;
@@ -49,10 +62,12 @@ pub(super) const ALL_FIELDS: &str = "*";
 /// Meanings that the user gave for words and fields of a file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Meanings {
+    /// The outcome of each word, from `--outcome WORD=fail`.
     words: BTreeMap<String, Kind>,
     /// The outcomes that apply only to some calls, by their [`marks`] in lower case. A mark is the
     /// `NAME:VALUE` in `--outcome NAME:VALUE=fail`.
     marks: BTreeMap<String, Kind>,
+    /// The meaning of each field, from `--field NAME=WHAT`.
     fields: BTreeMap<String, String>,
     /// The usual name of each operation, by the file's name for it.
     operations: BTreeMap<String, String>,
@@ -61,11 +76,12 @@ pub struct Meanings {
     /// True if fractions and large numbers are numbers, and not texts.
     pub(super) keeps_numbers: bool,
     /// The way to order calls with equal times. The default is [`Ties::Proved`], which uses only
-    /// the order that the file proves. Locks are the exception, because their holders must stay one
-    /// process each.
+    /// the order that the file proves. That may move some calls of a client to another process. A
+    /// lock would then be released by a process that does not hold it, so for locks the default is
+    /// a guess.
     pub ties: Option<Ties>,
-    /// With [`Ties::Proved`], the client that keeps its order even if others end one call and begin
-    /// the next at the same time as it does. A violation is still certain.
+    /// With [`Ties::Proved`], a client whose calls are never moved, so that they keep their order.
+    /// For a single client, this adds no order between clients, so it causes no false violation.
     pub favoured_client: Option<String>,
     /// The real order of a log of events; by default, the file shows it.
     pub order: Option<RealOrder>,
@@ -187,7 +203,16 @@ impl Meanings {
     }
 }
 
+/// For each name of an operation: the position of its first call, and true if some call has data.
+/// The data is the response of a read, or the argument of any other operation.
+type DataByOperation = BTreeMap<String, (Position, bool)>;
+
 /// Decides the outcome and the response of every operation, and notes its decisions in `history`.
+///
+/// 1. Apply the user's marks, such as `--outcome node:n3=info`.
+/// 2. Learn the conventions of the file from all its records.
+/// 3. Resolve each operation.
+/// 4. Refuse the file if an operation never has its data.
 pub(super) fn resolve_outcomes(
     pairs: &mut PairedRecords,
     parsed: &mut RecordSet,
@@ -209,136 +234,27 @@ pub(super) fn resolve_outcomes(
         return Ok(());
     }
 
-    // First learn the conventions of the file from all records. For example, a recorder may leave
-    // out a field such as `ok` when it is false, as Go's `omitempty` does.
+    // A recorder may leave out a field such as `ok` when it is false, as Go's `omitempty` does.
     let omitted = &mut parsed.omitted_false;
     omitted.observe(pairs, &mut parsed.words);
     if let Some(question) = omitted.resolve(pairs, &mut parsed.words) {
         history.ask(question);
     }
+    // Learn how the file writes responses, for example whether its numbers are HTTP codes.
+    parsed.style.observe(pairs, &parsed.words.meanings);
+    parsed.decisions.answers = parsed.style.rules;
 
-    let style = &mut parsed.style;
-    style.observe(pairs, &parsed.words.meanings);
-    parsed.decisions.answers = style.rules;
-    // By name, the position of the first operation, and whether any has an argument or a response.
-    let mut has_data: BTreeMap<String, (Position, bool)> = BTreeMap::new();
-    for place in 0..pairs.records.len() {
-        let begun = pairs.begins[place];
-        let record = &pairs.records[place];
-        if record.is_nemesis() || record.part == Begin {
-            continue;
-        }
-        let is_whole = record.part == Whole;
-        // A completion need not repeat the name of its operation.
-        let f = match (&*record.f, begun) {
-            ("", Some(begun)) => pairs.records[begun].f.clone(),
-            _ => std::mem::take(&mut pairs.records[place].f),
-        };
-        let mut it = PendingAnswer {
-            is_read: is_query(&f),
-            is_whole,
-            is_certain: parsed.is_jepsens && pairs.records[place].kind == Some(Kind::Ok),
-            argument: begun.and_then(|begun| pairs.records[begun].value.take()),
-            place: pairs.records[place].place,
-            f,
-        };
-        let record = &mut pairs.records[place];
-        let mut answer = it.take_answer(record);
-        let marked = record.extras().marked.as_ref();
-        // `words` classifies the statuses and the response below. `of_call` tells it of a word that
-        // the user has given a meaning for this call only. In `refusal`, it notes the word that
-        // makes the call fail.
-        parsed.words.of_call = marked.and_then(|it| it.meaning.clone());
-        parsed.words.refusal = None;
-
-        // Decide the outcome from the record's type and its status fields.
-        let statuses = &record.extras().statuses;
-        let meaning = match record.kind {
-            Some(Kind::Ok) if it.is_marked_as_miss(answer.as_ref(), &parsed.words) => {
-                Meaning::Absent
-            }
-            Some(Kind::Ok)
-                if it.may_be_miss(answer.as_ref()) && parsed.words.is_absent(statuses) =>
-            {
-                Meaning::Absent
-            }
-            Some(Kind::Ok) if !parsed.is_jepsens && !marked.is_some_and(|it| it.has_outcome) => {
-                Meaning::Outcome(parsed.words.outcome_beside_ok(statuses, it.place))
-            }
-            Some(kind) => Meaning::Outcome(kind),
-            None => parsed.words.combine(statuses, it.place)?,
-        };
-        let mut outcome = match meaning {
-            Meaning::Outcome(kind) => kind,
-            Meaning::Absent if it.is_read => {
-                // The file has an explicit way to say that a read found nothing.
-                history.says_nothing = true;
-                answer = Some(Value::Null);
-                Kind::Ok
-            }
-            Meaning::Absent => Kind::Fail,
-            _ => Kind::Ok,
-        };
-        if outcome == Kind::Ok || !it.is_read {
-            let is_given = match it.is_read {
-                true => answer.is_some() || it.is_whole && it.argument.is_some(),
-                false => !matches!(it.argument, None | Some(Value::Null)),
-            };
-            match has_data.get_mut(&it.f) {
-                Some((_, is_known)) => *is_known |= is_given,
-                None => drop(has_data.insert(it.f.clone(), (it.place, is_given))),
-            }
-        }
-        // An explicit nil shows that the file can express a miss. A missing value does not: a table
-        // may have left it out.
-        history.says_nothing |= it.is_read && it.is_whole && answer == Some(Value::Null);
-        let is_wrapped = it.is_read && it.is_whole && matches!(answer, Some(Value::Map(_)));
-        // The response may still change the outcome.
-        let value = style.resolve_answer(&it, answer, &mut outcome, &mut parsed.words)?;
-        history.says_nothing |= is_wrapped && outcome == Kind::Ok && value == Value::Null;
-        let ending = Ending {
-            key: record.key.as_ref(),
-            outcome,
-            answer: &value,
-            refusal: parsed.words.refusal.take(),
-        };
-        parsed.outcome_fit.observe(&it, ending);
-        // Some responses are checked only under another operation. For example, a delete that
-        // returns the removed value becomes a cas to nil.
-        let restated = (outcome == Kind::Ok).then(|| style.restate(&it, &value, &parsed.words));
-        record.kind = Some(outcome);
-        if is_whole && outcome == Kind::Ok && record.end.is_none() {
-            parsed.remarks.add(Remark::NoEnd, it.place.line);
-        }
-        if !style.ignored.is_empty() {
-            record.extras_mut().ignored.append(&mut style.ignored);
-        }
-        // Write the result back, as the restated operation if there is one.
-        match restated.flatten() {
-            Some(Restated {
-                f,
-                argument,
-                answer,
-            }) => {
-                (record.f, *record.result_mut()) = (f.to_owned(), Some(answer));
-                if let Some(begun) = begun {
-                    let begin = &mut pairs.records[begun];
-                    (begin.f, begin.value) = (f.to_owned(), Some(argument));
-                }
-            }
-            None => {
-                (record.f, *record.result_mut()) = (it.f, Some(value));
-                if let Some(begun) = begun {
-                    // A value next to a read's response came from the completion, so it is not the
-                    // argument. For such a completion, `it.is_whole` is true, because its response
-                    // has a field of its own, but `is_whole` is false.
-                    let is_of_end = it.is_read && it.is_whole && !is_whole;
-                    pairs.records[begun].value = it.argument.filter(|_| !is_of_end);
-                }
-            }
+    let mut has_data = DataByOperation::new();
+    for at in 0..pairs.records.len() {
+        let record = &pairs.records[at];
+        if !record.is_nemesis() && record.part != Begin {
+            resolve_operation(at, pairs, parsed, history, &mut has_data)?;
         }
     }
     parsed.words.of_call = None;
+
+    // Look for a clock that was set back. That needs the outcomes, and times that the file itself
+    // gives.
     if pairs.are_whole && !parsed.decisions.lacks_ends {
         parsed.clock.steps.observe(&pairs.records);
     }
@@ -357,9 +273,134 @@ pub(super) fn resolve_outcomes(
         }
     }
     // If appends returned numbers that are not checked, record the name of their field.
-    history.numbers = parsed.result.clone().filter(|_| style.has_append_numbers);
-    history.repeats_amounts = style.rules.numbers.repeats_amounts;
+    history.numbers = parsed
+        .result
+        .clone()
+        .filter(|_| parsed.style.has_append_numbers);
+    // Record whether the completions of `add` only repeat its amount, so that no checker takes them
+    // for sums.
+    history.repeats_amounts = parsed.style.rules.numbers.repeats_amounts;
     history.notes.extend(parsed.words.summary());
+    Ok(())
+}
+
+/// Resolves the operation that the record at position `end_at` completes, and writes the result
+/// into its records.
+///
+/// This also sets `history.says_nothing` if the file shows an explicit way to say that a read found
+/// nothing. Otherwise `verify` has to ask whether a read of nil was a miss, or has an unknown
+/// result.
+fn resolve_operation(
+    end_at: usize,
+    pairs: &mut PairedRecords,
+    parsed: &mut RecordSet,
+    history: &mut History,
+    has_data: &mut DataByOperation,
+) -> ParseResult<()> {
+    // Take the name, the argument and the response out of the records. A whole operation is its own
+    // invocation.
+    let begin_at = pairs.begins[end_at];
+    let is_whole_record = pairs.records[end_at].part == Whole;
+    // A completion need not repeat the name of its operation.
+    let f = match (&*pairs.records[end_at].f, begin_at) {
+        ("", Some(begin_at)) => pairs.records[begin_at].f.clone(),
+        _ => std::mem::take(&mut pairs.records[end_at].f),
+    };
+    let mut call = PendingAnswer {
+        is_read: is_query(&f),
+        has_response_field: is_whole_record,
+        is_jepsens_ok: parsed.is_jepsens && pairs.records[end_at].kind == Some(Kind::Ok),
+        argument: begin_at.and_then(|begin_at| pairs.records[begin_at].value.take()),
+        place: pairs.records[end_at].place,
+        f,
+    };
+    let record = &mut pairs.records[end_at];
+    let mut answer = call.take_answer(record);
+
+    // `words` classifies the statuses and the response below. `of_call` tells it of a word that the
+    // user has given a meaning for this call only. In `refusal`, it notes the word that makes the
+    // call fail.
+    let marked = record.extras().marked.as_ref();
+    parsed.words.of_call = marked.and_then(|it| it.meaning.clone());
+    parsed.words.refusal = None;
+
+    // Decide the outcome from the record's type and its status fields.
+    let stated = call.stated_outcome(record, answer.as_ref(), parsed)?;
+    let mut outcome = match stated {
+        Meaning::Outcome(kind) => kind,
+        // `Absent` means "not found". That is a successful read of nil, but a failed update.
+        Meaning::Absent if call.is_read => {
+            history.says_nothing = true;
+            answer = Some(Value::Null);
+            Kind::Ok
+        }
+        Meaning::Absent => Kind::Fail,
+        // No field says anything, and the default is success.
+        _ => Kind::Ok,
+    };
+    if outcome == Kind::Ok || !call.is_read {
+        let is_given = call.has_data(answer.as_ref());
+        match has_data.get_mut(&call.f) {
+            Some((_, is_known)) => *is_known |= is_given,
+            None => drop(has_data.insert(call.f.clone(), (call.place, is_given))),
+        }
+    }
+
+    // Resolve the response, which may still change the outcome. A miss is explicit if the response
+    // is nil, or an object around nil. A missing response shows nothing: a table may have left it
+    // out.
+    let is_read_with_field = call.is_read && call.has_response_field;
+    history.says_nothing |= is_read_with_field && answer == Some(Value::Null);
+    let is_wrapped = is_read_with_field && matches!(answer, Some(Value::Map(_)));
+    let style = &mut parsed.style;
+    let value = style.resolve_answer(&call, answer, &mut outcome, &mut parsed.words)?;
+    history.says_nothing |= is_wrapped && outcome == Kind::Ok && value == Value::Null;
+
+    // Keep statistics, to notice later if a word for failure was misread, as when no write
+    // succeeds.
+    let ending = Ending {
+        key: record.key.as_ref(),
+        outcome,
+        answer: &value,
+        refusal: parsed.words.refusal.take(),
+    };
+    parsed.outcome_fit.observe(&call, ending);
+
+    // Some responses are checked only under another operation. For example, a delete that returns
+    // the removed value becomes a cas to nil.
+    let restated = (outcome == Kind::Ok).then(|| style.restate(&call, &value, &parsed.words));
+    record.kind = Some(outcome);
+    if is_whole_record && outcome == Kind::Ok && record.end.is_none() {
+        parsed.remarks.add(Remark::NoEnd, call.place.line);
+    }
+    // The unchecked parts of the response join the record's ignored fields, which the report lists.
+    if !style.ignored.is_empty() {
+        record.extras_mut().ignored.append(&mut style.ignored);
+    }
+
+    // Write the result back, as the restated operation if there is one.
+    match restated.flatten() {
+        Some(Restated {
+            f,
+            argument,
+            answer,
+        }) => {
+            (record.f, *record.result_mut()) = (f.to_owned(), Some(answer));
+            if let Some(begin_at) = begin_at {
+                let begin = &mut pairs.records[begin_at];
+                (begin.f, begin.value) = (f.to_owned(), Some(argument));
+            }
+        }
+        None => {
+            (record.f, *record.result_mut()) = (call.f, Some(value));
+            if let Some(begin_at) = begin_at {
+                // For such a read, `take_answer` has put the completion's `value` into `argument`.
+                // It does not belong in the invocation.
+                let is_from_completion = is_read_with_field && !is_whole_record;
+                pairs.records[begin_at].value = call.argument.filter(|_| !is_from_completion);
+            }
+        }
+    }
     Ok(())
 }
 
@@ -368,29 +409,65 @@ struct PendingAnswer {
     f: String,
     /// True if the operation returns a value that it found.
     is_read: bool,
-    /// True if the response has a field of its own, as in a record with both a start and an end.
-    /// The value of any other completion may only repeat the argument.
-    is_whole: bool,
+    /// True if the response has a field of its own, as in the record of a whole operation.
+    /// Otherwise it is the `value` of a completion, which may only repeat the argument.
+    has_response_field: bool,
     /// True if the operation ended with Jepsen's `:ok`, which no word in its response overrides.
-    is_certain: bool,
+    is_jepsens_ok: bool,
+    /// The argument. A read has none, so this is any value that it has next to its response.
     argument: Option<Value>,
     place: Position,
 }
 
 impl PendingAnswer {
     /// Takes the response out of a record. A completion with a field for its response is then
-    /// treated as a whole operation.
+    /// treated like a whole operation.
     fn take_answer(&mut self, record: &mut OpRecord) -> Option<Value> {
-        if self.is_whole || record.answer.is_none() {
+        if self.has_response_field || record.answer.is_none() {
             return record.result_mut().take();
         }
 
-        self.is_whole = true;
+        self.has_response_field = true;
         let repeated = record.value.take();
         if self.is_read || self.argument.is_none() {
             self.argument = repeated;
         }
         record.answer.take()
+    }
+
+    /// Returns the outcome that the record's type and its status fields state.
+    fn stated_outcome(
+        &self,
+        record: &OpRecord,
+        answer: Option<&Value>,
+        parsed: &mut RecordSet,
+    ) -> ParseResult<Meaning> {
+        let statuses = &record.extras().statuses;
+        let marked = record.extras().marked.as_ref();
+        // In Jepsen's format, and in a user's mark, `ok` says that the call took effect. In other
+        // logs, it may only say that the call returned, next to a status such as `"swapped":false`.
+        let is_ok_final = parsed.is_jepsens || marked.is_some_and(|it| it.has_outcome);
+        let words = &mut parsed.words;
+        Ok(match record.kind {
+            Some(Kind::Ok) if self.is_marked_as_miss(answer, words) => Meaning::Absent,
+            Some(Kind::Ok) if self.may_be_miss(answer) && words.is_absent(statuses) => {
+                Meaning::Absent
+            }
+            Some(Kind::Ok) if !is_ok_final => {
+                Meaning::Outcome(words.outcome_beside_ok(statuses, self.place))
+            }
+            Some(kind) => Meaning::Outcome(kind),
+            None => words.combine(statuses, self.place)?,
+        })
+    }
+
+    /// Returns true if a read has a response, or if any other operation has an argument.
+    fn has_data(&self, answer: Option<&Value>) -> bool {
+        if !self.is_read {
+            return !matches!(self.argument, None | Some(Value::Null));
+        }
+        // The record of a whole read may have its response in `value`.
+        answer.is_some() || (self.has_response_field && self.argument.is_some())
     }
 
     /// Returns true if this read found nothing, as in Go's `value, ok := m[key]`. The read has a
@@ -413,7 +490,7 @@ impl PendingAnswer {
     /// Returns true if another field, such as `found`, may say that a read found nothing. A value
     /// with Jepsen's `:ok` is trusted, unless it is Go's zero value.
     fn may_be_miss(&self, answer: Option<&Value>) -> bool {
-        self.is_read && (is_zero(answer) || !self.is_certain)
+        self.is_read && (is_zero(answer) || !self.is_jepsens_ok)
     }
 }
 

@@ -1,7 +1,14 @@
-//! Pass 1 of the import: turns a file in any notation into rows of named fields.
+//! Turns a log in any notation, such as JSON or CSV, into rows of named fields. This is the first
+//! of the import's four passes. The later passes expect one operation or event in each row, so this
+//! pass also undoes two kinds of nesting:
 //!
-//! If a field of a record holds a list of records, each of those becomes a row, and all belong to
-//! one client.
+//! ```text
+//! {"level":"INFO","fields":{"op":"read","start":1}}    a logger's wrapper: its fields move into the row
+//! {"client":"a","calls":[{"op":"read","start":1},…]}   a list of records: each becomes a row of client a
+//! ```
+//!
+//! Both are recognised by the *roles* of their fields. A role (`Field`) is the meaning that a name
+//! usually has: `op` and `method` both have the role `Op`.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -25,7 +32,7 @@ pub(super) trait RecordReader {
     fn note(&self) -> Option<String> {
         None
     }
-    /// Returns the [remarks](super::remarks) on the lines so far.
+    /// Returns the [warnings](super::remarks) about lines that were skipped or repaired so far.
     fn warnings(&self) -> Vec<String> {
         Vec::new()
     }
@@ -76,7 +83,7 @@ pub(super) struct RawRow {
 pub(super) type Invalid = Box<(Position, String)>;
 
 pub(super) struct RawField {
-    /// The number of the field's name.
+    /// The position of the field's name in the file's list of `names`.
     pub(super) name: usize,
     pub(super) place: Position,
     pub(super) value: Value,
@@ -131,7 +138,7 @@ impl<N: RecordReader> RowReader<N> {
             let Some(mut row) = self.notation.next_row(&mut self.names)? else {
                 break;
             };
-            // Leave a row in Jepsen's terms as it is. A Jepsen test may add any field to an
+            // Leave a row in Jepsen's format as it is. A Jepsen test may add any field to an
             // operation, but such a field holds no further operations.
             if !row.fields.iter().any(may_hold_records)
                 || jepsen::type_of(&row, &self.names).is_some()
@@ -139,8 +146,7 @@ impl<N: RecordReader> RowReader<N> {
                 return Ok(Some(row));
             }
             self.unpack_operation(&mut row);
-            // A field's role is its meaning, by its name. `Parts` is the role of a field such as
-            // `ops`.
+            // `Parts` is the role of a field such as `ops` or `calls`.
             let holds = |it: &RawField| are_records(&it.value) && self.role(it) == Some(Parts);
             match row.fields.iter().position(holds) {
                 Some(at) => self.split(row.fields.swap_remove(at).value, row),
@@ -157,19 +163,22 @@ impl<N: RecordReader> RowReader<N> {
     /// Moves a nested operation's fields into the row. A logger may keep the whole operation in one
     /// field, such as `fields`.
     fn unpack_operation(&mut self, row: &mut RawRow) {
-        let is_whole = |it: &RawField| {
+        let holds_operation = |it: &RawField| {
             it.value.as_map().is_some_and(|inner| {
                 has_role(inner, &[Op]) && has_role(inner, &[Start, End, Time, Client])
             })
         };
-        if let Some(at) = row.fields.iter().position(is_whole)
+        // The row itself must name no operation. The wrapping field must have an unknown name, or a
+        // vague one such as `data` (`Content`).
+        if let Some(at) = row.fields.iter().position(holds_operation)
             && !row.fields.iter().any(|it| self.role(it) == Some(Op))
             && matches!(self.role(&row.fields[at]), None | Some(Content))
             && let Value::Map(inner) = row.fields.remove(at).value
         {
             let inner = RawRow::new(row.place, inner, &mut self.names).fields;
-            // Put the nested fields first, so that they outrank the logger's own fields of the same
-            // role.
+            // Of two fields with the same role, the next pass uses the first. So put the nested
+            // fields before the logger's own, such as its `time`. Among themselves, they end up in
+            // reverse alphabetical order.
             row.fields.splice(..0, inner.into_iter().rev());
         }
     }
@@ -214,8 +223,9 @@ pub(super) fn are_records(list: &Value) -> bool {
     matches!(list, Value::List(all) if !all.is_empty() && all.iter().all(is_record))
 }
 
-/// Refuses a row that repeats a field of its operation. Two lines that have lost the text between
-/// them look like such a row. Loggers only repeat their own fields, such as the time.
+/// Refuses a row that repeats a field of its operation. If the end of one line and the start of the
+/// next are lost, the remains can form one valid object, such as `{"op":"read","op":"write",…}`.
+/// Other fields may repeat, because loggers do that with their own, such as the time.
 pub(super) fn refuse_repeated_field(row: &RawRow, names: &[String]) -> ParseResult<()> {
     // The fields of an operation are among the first names of a file, so 64 bits are enough.
     let mut seen = 0_u64;

@@ -1,10 +1,16 @@
-//! Tells from their records whether two files are parts of one history.
+//! Estimates whether two logs are parts of one history, when `tribunal verify` gets several files
+//! without `--files`. Checking the parts apart causes false violations, because each lacks the
+//! other's writes. So does joining two separate tests.
 //!
-//! Files with different clients at the same time are one history. Files that follow each other are
-//! checked both joined and apart, and are one history if only that is valid. Files that overlap,
-//! but have the same clients or name none, are checked both ways too, and the user gets a question
-//! if the verdicts differ. Files with the same clients and values that each count from their own
-//! start are checked apart, and so are runs of Jepsen with the same processes.
+//! A `Survey` summarises one file, and `Survey::kinship` compares two:
+//!
+//! | kinship | typical case | `verify` checks the files |
+//! |---|---|---|
+//! | `Together` | different clients at the same time | joined |
+//! | `Unclear` | the same clients, or none, at the same time | both ways, and asks the user if the verdicts differ |
+//! | `InTurn` | one after the other, as in a rotated log | both ways too, but a valid verdict for the joined files stands |
+//! | `Alike` | two executions of the same test | apart, and also joined if that is not valid |
+//! | `Apart` | no common key, or two Jepsen tests | apart |
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -19,7 +25,7 @@ use super::times::{self, RawTime, UNIT};
 use crate::Value;
 use crate::objects::is_query;
 
-/// The highest index of the first call in a whole Jepsen run. At most a few faults come before it.
+/// The highest index of the first call in a whole Jepsen test. At most a few faults come before it.
 const FIRST_INDEX_MAX: u64 = 16;
 
 /// The maximum number of written values that a survey keeps.
@@ -36,12 +42,12 @@ pub struct Survey {
     times: RangeInclusive<RawTime>,
     /// True if the survey covers all records. Otherwise the file may have further keys, and later
     /// times.
-    is_whole: bool,
+    covers_all: bool,
     /// True if the times are dates, and do not count from the start of a test.
     has_dates: bool,
     mean_time: RawTime,
-    /// True if the file looks like a whole run of Jepsen.
-    is_run: bool,
+    /// True if the file looks like a Jepsen test from its beginning.
+    is_jepsen_test: bool,
 }
 
 /// The likelihood that two files are parts of one history.
@@ -93,16 +99,17 @@ impl Survey {
         let (mut numbers, mut keys) = (BTreeSet::new(), BTreeSet::new());
         let (mut first, mut last) = (RawTime::MAX, RawTime::MIN);
         let (mut sum, mut count, mut first_index) = (0, 0, None);
-        let (mut written, mut is_whole) = (BTreeSet::new(), false);
+        let (mut written, mut covers_all) = (BTreeSet::new(), false);
 
         for _ in 0..records_max {
             // The last argument would note a truncated last line, which a survey does not need.
-            is_whole = !add_next_row(&mut rows, &mut parsed, &mut None)?;
-            if is_whole {
+            covers_all = !add_next_row(&mut rows, &mut parsed, &mut None)?;
+            if covers_all {
                 break;
             }
 
-            // Keep one record. The reader forgives a cut last line only if it has a record already.
+            // Drop the earlier records to save memory. Keep the last: without any record,
+            // `add_next_row` would treat a cut-off last line as an error.
             let earlier = parsed.records.len().saturating_sub(1);
             parsed.records.drain(..earlier);
             if let Some(record) = parsed.records.last().filter(|it| !it.is_nemesis()) {
@@ -114,6 +121,7 @@ impl Survey {
                     && record.part != RecordPart::End
                     && !is_query(&record.f)
                 {
+                    // Leave out nil, 0 and `""`, which any two logs may have in common.
                     let value = record.value.clone().filter(|it| !is_zero(Some(it)));
                     written.extend(value.map(|it| (record.key.clone(), it)));
                 }
@@ -126,25 +134,28 @@ impl Survey {
         }
 
         let numbers = numbers.iter().map(|it| it.to_string());
+        // Records hold each time multiplied by `UNIT`. Test whether the written number is a time
+        // since 1970.
         let has_dates = times::epoch_ticks_per_second((first / UNIT) as f64).is_some();
         Ok((first <= last).then(|| Survey {
             clients: numbers.chain(parsed.clients.keys().cloned()).collect(),
             keys,
             written,
             times: first..=last,
-            is_whole,
+            covers_all,
             has_dates,
             mean_time: sum / count,
-            // A whole run begins with a low index. Without indices, it has times that count from
+            // A whole test begins with a low index. Without indices, it has times that count from
             // its start.
-            is_run: parsed.is_jepsens && first_index.map_or(!has_dates, |it| it <= FIRST_INDEX_MAX),
+            is_jepsen_test: parsed.is_jepsens
+                && first_index.map_or(!has_dates, |it| it <= FIRST_INDEX_MAX),
         }))
     }
 
     /// Returns true if only the unread rest of this file can tell whether it lasts until the other
     /// begins.
     pub fn may_last_until(&self, other: &Survey) -> bool {
-        !self.is_whole && self.times.end() < other.times.start()
+        !self.covers_all && self.times.end() < other.times.start()
     }
 
     /// Returns a sort key: the earliest time, and then the latest. Only files with one clock can be
@@ -160,7 +171,7 @@ impl Survey {
 
     /// Estimates whether the two files are parts of one history.
     pub fn kinship(&self, other: &Survey) -> Kinship {
-        if self.is_whole && other.is_whole && self.keys.is_disjoint(&other.keys) {
+        if self.covers_all && other.covers_all && self.keys.is_disjoint(&other.keys) {
             return Kinship::Apart;
         }
 
@@ -168,34 +179,44 @@ impl Survey {
         let has_same_client = self.shares_client(other);
         let overlap =
             self.times.start() <= other.times.end() && other.times.start() <= self.times.end();
-        let are_runs = self.is_run && other.is_run;
+        let are_jepsen_tests = self.is_jepsen_test && other.is_jepsen_test;
         let have_dates = self.has_dates && other.has_dates;
 
-        match (overlap, has_same_client) {
-            (true, false) if are_named => Kinship::Together,
-            // Two Jepsen runs that use the same processes are separate tests. Without dates, their
-            // times overlap only because each counts from its own start. With different processes,
-            // they may still be parts of one test.
-            (true, true) if are_runs && !have_dates => Kinship::Apart,
-            (false, true) if are_runs => Kinship::Apart,
-            (false, false) if are_runs => Kinship::Alike,
-            (false, _) => Kinship::InTurn,
-            _ if self.precedes(other) || other.precedes(self) => Kinship::InTurn,
-            (true, true) if self.repeats(other) => Kinship::Alike,
-            (true, _) => Kinship::Unclear,
+        if !overlap {
+            return match (are_jepsen_tests, has_same_client) {
+                // Each Jepsen test numbers its processes from 0, so the same processes mean two
+                // tests.
+                (true, true) => Kinship::Apart,
+                // With different processes, the files may still be parts of one test.
+                (true, false) => Kinship::Alike,
+                (false, _) => Kinship::InTurn,
+            };
+        }
+
+        if are_named && !has_same_client {
+            Kinship::Together
+        } else if has_same_client && are_jepsen_tests && !have_dates {
+            // These two tests overlap only because each counts the time from its own start.
+            Kinship::Apart
+        } else if self.precedes(other) || other.precedes(self) {
+            Kinship::InTurn
+        } else if has_same_client && self.repeats(other) {
+            Kinship::Alike
+        } else {
+            Kinship::Unclear
         }
     }
 
     /// Returns true if only this file's last calls overlap the first ones of the other, as when a
     /// log is rotated.
     fn precedes(&self, other: &Survey) -> bool {
-        self.is_whole
+        self.covers_all
             && self.mean_time < *other.times.start()
             && *self.times.end() < other.mean_time
     }
 
-    /// Returns true if the files look like two runs of one test. Tests that count time from their
-    /// start always overlap, and they number their clients and values alike.
+    /// Returns true if the files look like two executions of one test. Tests that count time from
+    /// their start always overlap, and they number their clients and values alike.
     fn repeats(&self, other: &Survey) -> bool {
         let [starts, ends] = [RangeInclusive::start, RangeInclusive::end]
             .map(|bound| [*bound(&self.times), *bound(&other.times)]);

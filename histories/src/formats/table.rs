@@ -1,9 +1,20 @@
-//! Tables from spreadsheets and scripts: a line with the names of the columns, then one record per
-//! line. The line of names shows the separator, and lines above it get a *remark*: a warning that
-//! they were skipped. A cell is a number, a word, empty, or JSON such as `[1,2]`. Some words also
-//! mean an empty cell, such as R's `NA`.
+//! Reads a log that is a table, for `tribunal verify`: CSV from a spreadsheet or a script, or the
+//! output of `psql`.
 //!
-//! A *torn* row is one whose end is missing, for example because its writer was killed.
+//! The first line with the names of columns also shows the separator. Each further line is one
+//! record. A cell is a number, a word, empty, or JSON such as `[1,2]`. Some words also mean an
+//! empty cell, such as R's `NA`.
+//!
+//! Real files have other lines too, and none may lose an operation unnoticed:
+//!
+//! | line | example | treatment |
+//! |---|---|---|
+//! | *decoration* | `---+---`, `(3 rows)` | skipped |
+//! | *prose* | `reconnecting to n1` | skipped, with a *remark*: a warning that names the line |
+//! | *torn*: its end is missing, as after a crash | `3,wri` | an error, unless it is a last line without a line break |
+//!
+//! The *role* of a column (`Field`) is its meaning, which its name shows: `method` has the role
+//! `Op`.
 
 mod line_ends;
 
@@ -31,18 +42,19 @@ pub(super) struct TableReader<'a> {
     reader: csv::Reader<Chain<Cursor<String>, BufReader<LineEnds<'a>>>>,
     separator: u8,
     names: Vec<String>,
-    /// The meaning of each column, up to the last one that has a name.
+    /// The role of each column, up to the last one that has a name.
     roles: Vec<Field>,
     remarks: Remarks,
-    /// The length of the longest first cell so far. A row with a single, longer cell is a message,
-    /// and not a torn row.
+    /// The length of the longest first cell so far. A row with a single, longer cell is prose, and
+    /// not a torn row.
     first_cell_max: usize,
     row: csv::StringRecord,
     /// Lines that the CSV reader does not count, because they are above the first record.
     above: usize,
     /// The first unusual word that was read as nil.
     nothing: Option<String>,
-    /// True if fractions and large numbers stay numbers. Otherwise they become texts.
+    /// True if fractions and large numbers stay numbers, because a user's model may compute with
+    /// them. Otherwise they become texts, which is enough to compare them.
     keeps_numbers: bool,
 }
 
@@ -147,26 +159,46 @@ impl<'a> TableReader<'a> {
         })
     }
 
-    /// Returns true if the row is blank, a comment, a code fence, a rule, the count of rows that
+    /// Returns true if the row is blank, a rule, a comment, a code fence, the count of rows that
     /// databases print, or the names of another table that was appended.
-    ///
-    /// A rule is a line such as `---+---`, unless it has exactly two cells. A first cell with `#`
-    /// begins a comment if it has a space. It also does if the row has the wrong number of cells,
-    /// and no digit follows the `#`.
     fn is_decoration(&self) -> bool {
-        let (first, count) = (self.row.get(0).unwrap_or_default(), self.row.len());
-        let is_rule = |cell: &str| cell.bytes().all(|byte| b"-+:= ".contains(&byte));
+        let first = self.row.get(0).unwrap_or_default();
         self.row.iter().all(|cell| cell.trim().is_empty())
-            || count != 2 && self.row.iter().all(is_rule)
-            // A full row may begin with a spreadsheet's `#VALUE!`, or with `#1`.
-            || first.starts_with('#') && (first.contains(' ') || count != self.names.len() && !first[1..].starts_with(|it: char| it.is_ascii_digit()))
+            || self.is_rule()
+            || self.is_comment(first)
             || first.starts_with("```")
-            || count == 1 && is_row_count(first)
-            || count == self.names.len() && self.row.iter().zip(&self.names).all(|(cell, name)| cell.trim().eq_ignore_ascii_case(name))
+            || (self.row.len() == 1 && is_row_count(first))
+            || self.repeats_names()
+    }
+
+    /// Returns true for a line such as `---+---` or `|---|---|`.
+    fn is_rule(&self) -> bool {
+        // A rule has either no separators, or a cell for each column. A table has at least three
+        // columns, so a row with two cells is no rule.
+        let is_line = |cell: &str| cell.bytes().all(|byte| b"-+:= ".contains(&byte));
+        self.row.len() != 2 && self.row.iter().all(is_line)
+    }
+
+    /// Returns true if the row, whose first cell is `first`, is a comment.
+    fn is_comment(&self, first: &str) -> bool {
+        let Some(rest) = first.strip_prefix('#') else {
+            return false;
+        };
+        // A record may begin with `#` too: with a spreadsheet's `#VALUE!`, or with a number such as
+        // `#1`. These have no space.
+        let has_all_cells = self.row.len() == self.names.len();
+        let may_be_record = has_all_cells || rest.starts_with(|it: char| it.is_ascii_digit());
+        rest.contains(' ') || !may_be_record
+    }
+
+    fn repeats_names(&self) -> bool {
+        let mut cells = self.row.iter().zip(&self.names);
+        self.row.len() == self.names.len()
+            && cells.all(|(cell, name)| cell.trim().eq_ignore_ascii_case(name))
     }
 
     /// Returns true if the row is a single text, and too long for the beginning of a torn row.
-    fn is_message(&self) -> bool {
+    fn is_prose(&self) -> bool {
         self.row.len() == 1
             && self.row[0].len() > self.first_cell_max
             && !self.row[0].contains('\0')
@@ -192,20 +224,23 @@ impl<'a> TableReader<'a> {
             return Ok(None);
         }
 
-        // The CSV reader places a row at the blank lines before it, so count back from the next
-        // line.
+        // The CSV reader's position for a row includes the blank lines before it. So count back
+        // from the line after the row instead: one line for the row, and one for each line break in
+        // its quoted cells.
         let next_line = self.above + self.reader.position().line() as usize;
         let breaks = memchr::memchr_iter(b'\n', self.row.as_slice().as_bytes()).count();
         if breaks == 0 {
             return Ok(Some(next_line - 1));
         }
 
-        // A quote that is never closed takes the last line break too.
+        // If a quote is never closed, the row's own line break is inside the cell, and so among
+        // `breaks` already.
         let is_unclosed = self.source().has_ended() && self.row.as_slice().ends_with('\n');
         let line = next_line - breaks - usize::from(!is_unclosed);
         if is_unclosed || self.has_swallowed_rows() {
             return Err(self.torn(line, "the quote that ends a cell of this line".to_owned()));
         }
+        // The cell seems to be a real text of several lines, but warn anyway.
         self.remarks.add(Remark::RunsOn, line);
         Ok(Some(line))
     }
@@ -229,13 +264,14 @@ impl<'a> TableReader<'a> {
             })
     }
 
-    /// Checks the number of cells. A row may leave out empty cells at its end, and a message there
-    /// may have separators. Any other row of the wrong length is torn, or has run into the next
-    /// one.
+    /// Checks that the row is complete. It may leave out empty cells at its end, and free text in
+    /// its last column may contain separators. Those cases get a remark. Any other row of the wrong
+    /// length is torn, or has run into the next one.
     fn check_length(&mut self, line: usize) -> ParseResult<()> {
         use Field::{Aside, Client, Duration, End, Op, Start, Status, Time, Type, Unknown};
 
         let (cells, columns) = (self.row.len(), self.roles.len());
+        // True for the file's last line, if it has no line break.
         let is_unfinished = self
             .source()
             .unfinished_line()
@@ -250,13 +286,14 @@ impl<'a> TableReader<'a> {
                 .skip(columns)
                 .any(|it| !it.trim().is_empty())
         {
+            // Free text is plausible in a status, or in a column that does not matter (`Aside`,
+            // `Unknown`).
+            let may_end_with_text = matches!(self.roles.last(), Some(Aside | Status(_) | Unknown));
             // Two rows that have run together share one cell, so they have `2 * columns - 1` cells.
-            let ends_with_text = matches!(self.roles.last(), Some(Aside | Status(_) | Unknown));
-            (
-                Remark::ManyCells,
-                !ends_with_text || cells + 1 >= 2 * columns,
-            )
+            let may_be_two_rows = cells + 1 >= 2 * columns;
+            (Remark::ManyCells, !may_end_with_text || may_be_two_rows)
         } else if is_unfinished && self.has_cut_end() {
+            // All cells are there, but the end time has lost digits.
             return Err(self.torn(line, "the rest of its end".to_owned()));
         } else if is_unfinished {
             (Remark::NoLineBreak, false)
@@ -272,6 +309,9 @@ impl<'a> TableReader<'a> {
         Ok(())
     }
 
+    /// Returns the error for a torn row, which the user sees as "expected …". For a last line
+    /// without a line break, it is `Unfinished`, and the import then drops that line with a
+    /// warning.
     fn torn(&self, line: usize, expected: String) -> ParseError {
         match self.source().unfinished_line() {
             Some(last) if last.line == line && self.row.len() <= self.names.len() => {
@@ -306,6 +346,8 @@ fn csv_error(error: csv::Error, above: usize) -> ParseError {
 /// Returns true if a key is a number with a leading zero or plus. It stays a text, because `007`
 /// and `7` are two keys.
 fn is_padded_key(cell: &str, role: Option<&Field>) -> bool {
+    // A key may also be the name of an object, such as a queue, or have a container (`Within`),
+    // such as a table.
     let is_key = matches!(
         role,
         Some(Field::Key | Field::KeyPart | Field::Name | Field::Within)
@@ -318,8 +360,9 @@ fn parse_cell(cell: &str, place: Position, keeps_numbers: bool) -> (Value, Optio
     if let Ok(number) = cell.strip_suffix(".0").unwrap_or(cell).parse() {
         return (Value::Int(number), None);
     }
-    // A cell such as `1e5` is hexadecimal digits: programs and spreadsheets write an exponent with
-    // a point or a sign. A whole number that does not fit 64 bits becomes a text here too.
+    // Keep a cell such as `1e5` as a text. It is more likely a hexadecimal id than a number,
+    // because programs write an exponent with a point or a sign, as in `1e+05`. A whole number that
+    // does not fit 64 bits becomes a text here too.
     if !keeps_numbers
         && cell
             .bytes()
@@ -356,7 +399,7 @@ impl RecordReader for TableReader<'_> {
             match self.read_row()? {
                 None => return Ok(None),
                 Some(_) if self.is_decoration() => {}
-                Some(line) if self.is_message() => self.remarks.add(Remark::NoOperation, line),
+                Some(line) if self.is_prose() => self.remarks.add(Remark::NoOperation, line),
                 Some(line) => break line,
             }
         };

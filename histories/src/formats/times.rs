@@ -1,7 +1,18 @@
-//! Parses the start and end times of operations in the many forms that people write, and gives them
-//! one unit.
+//! Parses the times of an imported log, in the many forms that people write, and converts them to
+//! the whole numbers that events have. Only the order of times decides a verdict, so the real unit
+//! need not be known.
 //!
-//! Times are held in billionths of the file's unit until all are known.
+//! A time goes through two stages, and is a `RawTime` in both:
+//!
+//! 1. While the rows are read, it is the written number multiplied by `UNIT`, so that fractions are
+//!    exact. A date counts as seconds since 1970.
+//! 2. Once all rows are known, `settle` computes missing ends from durations, and divides all times
+//!    by one number. It keeps the decimals only if the file has any.
+//!
+//! | the file has | stage 1 | stage 2 |
+//! |---|---|---|
+//! | `3` and `4` | 3,000,000,000 and 4,000,000,000 | 3 and 4 |
+//! | `3.5` and `4` | 3,500,000,000 and 4,000,000,000 | unchanged, and so read as nanoseconds |
 
 mod duration_unit;
 mod durations;
@@ -26,6 +37,7 @@ pub(super) type RawTime = i128;
 
 /// The number of digits after the point that count: enough for nanoseconds.
 const DECIMALS: u8 = 9;
+/// The `RawTime` of a time that is written as 1.
 pub(super) const UNIT: RawTime = 1_000_000_000;
 const DAY: RawTime = 86_400 * UNIT;
 
@@ -197,14 +209,16 @@ pub(super) fn is_unset_end(start: &Value, end: &Value) -> bool {
     is_largest || time <= 0 && parse_time(start) > Some(time)
 }
 
-/// The properties that the times of a file share. Only the order of times decides a verdict.
+/// The properties that the times of a file share.
 #[derive(Debug, Default)]
 pub(super) struct Clock {
+    /// True if some time is not a plain whole number: it has a fraction, or is a date.
     has_fractions: bool,
     /// The first date with slashes, and the first in which either number may be the month.
     first_date: Option<String>,
     unclear_date: Option<String>,
     first_zone: Option<String>,
+    /// True if some time is only a time of day, such as `23:59:58`.
     pub(super) lacks_dates: bool,
     /// The number of decimals that each client's times have.
     pub(super) resolution: Resolution,
@@ -251,8 +265,12 @@ impl Clock {
         Ok(Some(time))
     }
 
-    /// Moves times of day to the next day if they pass midnight: the log begins after the longest
-    /// pause of the day. Returns a note, or an error if no pause stands out.
+    /// Handles a log without dates that passes midnight. Returns a note if it has changed the
+    /// times.
+    ///
+    /// Take the times 23:58, 23:59 and 00:01. Within one day, they have a pause from 00:01 to
+    /// 23:58, which is implausible. So the log is taken to begin after its longest pause, and 00:01
+    /// moves to the next day. If no pause stands out, the result is an error.
     pub(super) fn pass_midnight(&self, records: &mut [OpRecord]) -> ParseResult<Option<String>> {
         let undated = all_times(records).filter(|_| self.lacks_dates);
         let mut times: Vec<RawTime> = undated.map(|it| *it).collect();
@@ -260,12 +278,15 @@ impl Clock {
         let Some((pause, first)) = times.windows(2).map(|it| (it[1] - it[0], it[1])).max() else {
             return Ok(None);
         };
-        // `night` is the pause around midnight. If it is long enough, the log lies within one day.
-        // It must be as long as the longest other pause, but an hour is the minimum, and six hours
-        // are always enough. Below `-DAY`, the times span more than two days, so they are not just
-        // times of day.
+
+        // `night` is the pause around midnight: 2 minutes in the example. If it is the longest
+        // pause, the log lies within one day. It must last at least an hour for that, and six hours
+        // are always enough.
         let night = DAY - (times[times.len() - 1] - times[0]);
-        if night >= pause.clamp(DAY / 24, DAY / 4) || night < -DAY {
+        let is_within_one_day = night >= pause.clamp(DAY / 24, DAY / 4);
+        // Times that span more than two days are not just times of day.
+        let spans_days = night < -DAY;
+        if is_within_one_day || spans_days {
             return Ok(None);
         }
         // The longest pause must stand out clearly, to be the time between the log's end and its
@@ -300,8 +321,9 @@ impl Clock {
         }
     }
 
-    /// Converts all times to those of events, which are whole and not negative. Times with fractions
-    /// count as seconds, unless they are too large for that. Returns the new zero and the divisor.
+    /// Converts all times to those of events, which are whole and not negative. Times with
+    /// fractions count as seconds, unless they are too large for that. Returns the new zero and the
+    /// divisor.
     pub(super) fn normalize(&self, records: &mut [OpRecord]) -> (RawTime, RawTime) {
         let zero = all_times(records).fold(0, |least, it| RawTime::min(least, *it));
         let latest = all_times(records).fold(zero, |most, it| most.max(*it));
@@ -319,8 +341,12 @@ impl Clock {
     }
 }
 
-/// Gives the times of all records one unit, and refuses impossible ones. Returns notes. `are_whole`
-/// is true if each record is a whole operation, rather than a single event.
+/// Converts the times of all records to those of events, and refuses impossible ones. Returns notes
+/// for the report. `are_whole` is true if each record is a whole operation, rather than a single
+/// event.
+///
+/// The conclusions go into `parsed.decisions`. The module `order` needs them to decide which calls
+/// may overlap, and reports need them to show times as they were written.
 pub(super) fn settle(
     records: &mut [OpRecord],
     are_whole: bool,
@@ -337,10 +363,10 @@ pub(super) fn settle(
 
     parsed.decisions.time_scale = (zero, divisor);
     parsed.decisions.duration_scale = durations.scale;
-    // A step in the times that may come from a coarse clock, or only from the pace of the calls.
+    // If all times are 15 ms apart, the clock may be that coarse, or the clients may just be paced.
     parsed.decisions.suspected_step = durations.suspected_step;
-    // A time that was computed from a rounded duration may be off by the slack. If the file has the
-    // ends, the computed times are the starts.
+    // The *slack* is the most by which a time that was computed from a rounded duration may be off.
+    // If the file has the ends, the computed times are the starts.
     parsed.decisions.slack = match u64::try_from(durations.slack / divisor).unwrap_or(u64::MAX) {
         0 => Slack::None,
         width if durations.are_from_ends => Slack::OfBegins(width),

@@ -1,6 +1,6 @@
-//! Guesses the kind of object that a history tests, for files that do not name it. The readers of
-//! other tools' files call `guess` once they have the events. The guess uses the names and values
-//! of the operations:
+//! Guesses the kind of object that an imported log tests, so that `tribunal verify` can choose a
+//! checker without `--spec`. The import calls `guess` once it has the events. The guess uses the
+//! names and values of the operations:
 //!
 //! | operations | object |
 //! |---|---|
@@ -14,6 +14,10 @@
 //! | `send`, `poll` with offsets | a log |
 //! | `deposit`, `withdraw`, `balance` | a counter for each account |
 //! | `acquire`, `release` | a lock; a semaphore with `--initial N` or a field `semaphore` |
+//!
+//! The result is the workload in the history's header. Some operations fit several objects: `push`
+//! and `pop` may be those of a stack or a queue. The header then gets a placeholder from `CHOICES`,
+//! such as "a stack or a queue", which makes `verify` ask the user.
 
 mod jepsen;
 
@@ -39,67 +43,102 @@ struct ValueShapes {
     has_offsets: bool,
 }
 
-/// Guesses the workload, and records it in the header with the reason. Operations with synonyms get
-/// their standard names. `named` is the kind of object that a field's name reveals, such as
-/// `queue`.
-pub(super) fn guess(history: &mut History, named: Option<&str>) {
+/// Guesses the workload, and records it in the header with the reason. The first stage that applies
+/// decides:
+///
+/// 1. The workloads of Jepsen and Maelstrom that have their own way to write operations.
+/// 2. A semaphore, if a field names one.
+/// 3. Operations that fit several objects, so that the user has to choose.
+/// 4. All others. The operations get their standard names, such as `enqueue` for `offer`, and those
+///    decide.
+///
+/// `hint` is the kind of object that the import has noticed: `queue`, `stack` or `semaphore` if a
+/// field has that name, or `set` for Redis' commands `SADD` and `SREM`.
+pub(super) fn guess(history: &mut History, hint: Option<&str>) {
     if let Some((workload, because)) = jepsen::recognize(history) {
-        history.header = Header::new(workload);
-        history.because = Some(because.to_owned());
+        set_workload(history, workload, because);
         return;
     }
-    // Undo two habits of Jepsen's suites before the values are examined: a bank's balances as a
-    // list instead of a map, and a lock that responds with the name of its holder.
+    // Undo two habits of Jepsen's tests before the values are examined: a bank's balances as a list
+    // instead of a map, and a lock that responds with the name of its holder.
     jepsen::name_accounts(history);
     jepsen::forget_holders(history);
 
+    // Stage 2.
     let functions = operation_names(history);
-    let has_keys = history.client_events().any(|event| event.key.is_some());
-    let is_set = named == Some("set");
-    if named == Some("semaphore") && are_lock_calls(&functions) {
-        history.header = Header::new("semaphore");
-        history.because = Some("a field names a semaphore".to_owned());
+    if hint == Some("semaphore") && are_lock_calls(&functions) {
+        set_workload(history, "semaphore", "a field names a semaphore");
         return;
     }
-    let named = match named {
-        Some("queue") => Some(objects::QUEUE),
-        Some("stack") => Some(objects::STACK),
-        _ => None,
-    };
-    let named = named.filter(|it| functions.iter().all(|f| canonical_name(it, f).is_some()));
-    // A plain lock has no values. A lock with values may give out fencing tokens, which makes it
-    // another kind of object.
-    let has_tokens = || history.client_events().any(|it| it.value != Value::Null);
-    let choice = find_choice(&functions, has_keys).filter(|_| named.is_none());
-    if let Some(choice) = choice.filter(|it| it.workload != A_LOCK || !has_tokens()) {
-        // `Lock` and `Unlock` are the names of Go's mutex, which any client may release. In all
-        // other cases the user has to choose the object, so there is no guess to give a reason for.
-        let (workload, because) = match functions.iter().all(|f| matches!(*f, "Lock" | "Unlock")) {
-            true => ("mutex", "its operations are Lock and Unlock"),
-            false => (choice.workload, ""),
-        };
+
+    // Stage 3. A field named `queue` or `stack` has already made the choice.
+    let has_keys = history.client_events().any(|event| event.key.is_some());
+    let hinted_object = hinted_object(hint, &functions);
+    let choice = find_choice(&functions, has_keys).filter(|_| hinted_object.is_none());
+    if let Some(choice) = choice
+        && !is_lock_with_values(choice, history)
+    {
+        // `Lock` and `Unlock` are the names of Go's mutex, which any client may release.
+        let is_gos_mutex = functions.iter().all(|f| matches!(*f, "Lock" | "Unlock"));
         if choice.workload == A_LOCK {
             rename_all(history, objects::LOCK);
         }
-        (history.header, history.because) = (Header::new(workload), Some(because.to_owned()));
+        if is_gos_mutex {
+            set_workload(history, "mutex", "its operations are Lock and Unlock");
+        } else {
+            // The placeholder is no guess, so it has no reason.
+            set_workload(history, choice.workload, "");
+        }
         return;
     }
-    without_versions(history);
+
+    // Stage 4.
+    drop_versions(history);
     let shapes = ValueShapes::infer(history);
     if shapes.has_offsets {
         rename_all(history, objects::OFFSET_LOG);
-    } else if let Some(object) = named.or_else(|| object_with_synonyms(history)) {
+    } else if let Some(object) = hinted_object.or_else(|| object_with_synonyms(history)) {
         let note = rename_all(history, object);
         history.notes.extend(note);
     }
     if shapes.are_transactions {
         clients_mut(history).for_each(name_as_elle);
     }
-    let (workload, because) = name_workload(history, is_set);
+    let is_redis_set = hint == Some("set");
+    let (workload, because) = name_workload(history, is_redis_set);
     if workload == "rmw-register" {
         forget_repeated_amounts(history);
     }
     (history.header, history.because) = (Header::new(&workload), Some(because));
+}
+
+/// Records a workload, and the reason that the report gives for it.
+fn set_workload(history: &mut History, workload: &str, because: &str) {
+    history.header = Header::new(workload);
+    history.because = Some(because.to_owned());
+}
+
+/// Returns the operations of a queue or a stack, if the hint names one and all the history's
+/// operations fit it.
+fn hinted_object(
+    hint: Option<&str>,
+    functions: &BTreeSet<&str>,
+) -> Option<&'static [&'static str]> {
+    let object = match hint {
+        Some("queue") => objects::QUEUE,
+        Some("stack") => objects::STACK,
+        _ => return None,
+    };
+    let do_all_fit = functions
+        .iter()
+        .all(|f| canonical_name(object, f).is_some());
+    do_all_fit.then_some(object)
+}
+
+/// Returns true if the choice is among plain locks, but the history has values. Those may be
+/// fencing tokens, which make the lock another kind of object.
+fn is_lock_with_values(choice: &SpecChoice, history: &History) -> bool {
+    choice.workload == A_LOCK && history.client_events().any(|it| it.value != Value::Null)
 }
 
 fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
@@ -110,7 +149,7 @@ fn are_lock_calls(functions: &BTreeSet<&str>) -> bool {
 /// Prepares a history that was read from another tool's file for `rmw-register`, whose `add`
 /// returns the new value. In many files it only repeats its amount.
 pub fn forget_repeated_amounts(history: &mut History) {
-    // The reader sets this flag if no completion of an `add` in the file has the new value.
+    // The import sets this flag if no completion of an `add` in the file has the new value.
     if !history.repeats_amounts {
         return;
     }
@@ -121,18 +160,23 @@ pub fn forget_repeated_amounts(history: &mut History) {
     }
 }
 
-/// Reduces reads of `[value, version]` to the value. Such a pair cannot be a set if it has an
-/// element that no client wrote, or the same element twice.
-fn without_versions(history: &mut History) {
+/// Reduces reads of `[value, version]` to the value, in a history of plain reads and writes.
+///
+/// A read of `[5, 3]` may instead be a set with two elements. So the versions are dropped only if
+/// some pair cannot be a set: no client wrote its second element, or both elements are equal.
+fn drop_versions(history: &mut History) {
     let events = || history.client_events();
     let writes = events().filter(|it| it.kind == Kind::Invoke && it.f != "read");
     let written: BTreeSet<&Value> = writes.map(|it| &it.value).collect();
-    let are_writes = events().all(|it| matches!(&*it.f, "read" | "write"));
-    if !are_writes || written.iter().any(|it| matches!(it, Value::List(_))) {
+    let is_register = events().all(|it| matches!(&*it.f, "read" | "write"));
+    // If clients write lists, a pair may simply be a value.
+    if !is_register || written.iter().any(|it| matches!(it, Value::List(_))) {
         return;
     }
+
+    // Every list must be a known value with a number.
     let is_known = |value: &Value| *value == Value::Null || written.contains(value);
-    let (mut are_pairs, mut are_sets) = (false, true);
+    let mut has_sure_version = false;
     for event in events().filter(|it| it.kind == Kind::Ok) {
         let Value::List(both) = &event.value else {
             continue;
@@ -143,12 +187,12 @@ fn without_versions(history: &mut History) {
         if !is_known(value) {
             return;
         }
-        are_pairs = true;
-        are_sets &= value != version && is_known(version);
+        has_sure_version |= value == version || !is_known(version);
     }
-    if !are_pairs || are_sets {
+    if !has_sure_version {
         return;
     }
+
     for event in clients_mut(history) {
         if let (Value::List(both), Kind::Ok) = (&mut event.value, event.kind) {
             event.value = both.swap_remove(0);
@@ -162,7 +206,8 @@ fn operation_names(history: &History) -> BTreeSet<&str> {
     history.client_events().map(|event| &*event.f).collect()
 }
 
-/// Gives all operations the standard names of an object. Returns a note on those that had other words.
+/// Gives all operations the standard names of an object. Returns a note on those that had other
+/// words.
 fn rename_all(history: &mut History, object: &[&'static str]) -> Option<String> {
     let with_usual = |f: &str| Some((f.to_owned(), canonical_name(object, f)?));
     let functions = operation_names(history).into_iter();
@@ -187,7 +232,7 @@ impl ValueShapes {
     fn infer(history: &History) -> ValueShapes {
         let mut shapes = ValueShapes::default();
         // True if some value belongs to an operation that is not a transaction.
-        let mut is_other = false;
+        let mut has_other_values = false;
         for event in history.client_events() {
             match &event.value {
                 Value::Null => continue,
@@ -204,9 +249,11 @@ impl ValueShapes {
                 Value::Map(_) => shapes.has_maps = true,
                 _ => {}
             }
-            is_other |= event.f != "txn" || event.value.as_list().is_none();
+            // A `txn` with any other list, such as an empty one, is still a transaction.
+            let is_txn_with_list = event.f == "txn" && event.value.as_list().is_some();
+            has_other_values |= !is_txn_with_list;
         }
-        shapes.are_transactions &= !is_other && !shapes.has_offsets;
+        shapes.are_transactions &= !has_other_values && !shapes.has_offsets;
         shapes
     }
 }
@@ -214,7 +261,9 @@ impl ValueShapes {
 /// Returns true if messages of a log are sent or polled, each with its offset.
 fn is_log(f: &str, all: &[Value]) -> bool {
     let is_one = |one: &Value| match one.as_list() {
+        // A micro-operation of Jepsen's Kafka test, such as `["send", key, message]`.
         Some([Value::Text(f), ..]) => f == "send" || f == "poll",
+        // A polled `[offset, message]`.
         Some([Value::Int(_), _]) => f == "poll" || f == "consume",
         _ => false,
     };
@@ -227,7 +276,7 @@ fn is_append(micro: &Value) -> bool {
 
 /// Returns the workload that records such operations, and the reason. If none fits, returns the
 /// operations' own names, which no checker accepts.
-fn name_workload(history: &History, is_set: bool) -> (String, String) {
+fn name_workload(history: &History, is_redis_set: bool) -> (String, String) {
     let (functions, shapes) = (operation_names(history), ValueShapes::infer(history));
     let all_of = |known: &[&str]| functions.iter().all(|f| known.contains(f));
     let has = |f: &str| functions.contains(f);
@@ -236,8 +285,8 @@ fn name_workload(history: &History, is_set: bool) -> (String, String) {
     let more = if functions.len() > 6 { ", …" } else { "" };
     let names = names.join(", ") + more;
     let since = |what: &str| format!("its operations are {what}");
-    // The reader reports a set only if it has met Redis' commands `SADD` or `SREM`.
-    let found = if is_set {
+
+    let (workload, because) = if is_redis_set {
         ("set", since("those of Redis' sets"))
     } else if functions.is_empty() {
         ("register", String::new())
@@ -269,7 +318,7 @@ fn name_workload(history: &History, is_set: bool) -> (String, String) {
     } else {
         (names.as_str(), since(&names))
     };
-    (found.0.to_owned(), found.1)
+    (workload.to_owned(), because)
 }
 
 /// The workload of writes with one value and reads of several. The user has to name the object.
@@ -281,7 +330,7 @@ const ACCOUNTS: &str = "accounts";
 /// Operations that several objects share. The user has to choose one.
 #[derive(Debug)]
 pub struct SpecChoice {
-    /// The workload in the header.
+    /// The placeholder that the header has as its workload.
     pub workload: &'static str,
     /// The question to the user.
     pub question: &'static str,
@@ -342,6 +391,7 @@ pub const CHOICES: [SpecChoice; 5] = [
 /// Returns the choice that operations of these names leave to the user, if any.
 fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static SpecChoice> {
     let names: BTreeSet<String> = functions.iter().map(|f| normalize(f)).collect();
+    // True if the history has both operations, and no others but `peek`.
     let are = |both: [&str; 2]| {
         both.iter().all(|f| names.contains(*f))
             && names.iter().all(|f| both.contains(&&**f) || f == "peek")
@@ -351,6 +401,7 @@ fn find_choice(functions: &BTreeSet<&str>, has_keys: bool) -> Option<&'static Sp
     let place = match () {
         () if are(["push", "pop"]) || are(["append", "pop"]) => 1,
         () if !has_keys && are(["put", "get"]) => 2,
+        // The import has already turned `deposit` and `withdraw` into `add`.
         () if are(["add", "balance"]) => 3,
         () if !names.is_empty() && names.iter().all(|f| f == "lock" || f == "unlock") => 4,
         () => return None,
@@ -368,16 +419,25 @@ fn object_with_synonyms(history: &History) -> Option<&'static [&'static str]> {
     if all().any(|object| functions.iter().all(|f| object.contains(f))) {
         return None;
     }
-    // Prefer an object whose names differ only in case. `small` has the names in lower case.
-    let small: BTreeSet<String> = functions.iter().map(|f| f.to_ascii_lowercase()).collect();
-    let is_small = |object: &&[&str]| small.iter().all(|f| object.contains(&f.as_str()));
-    let has_names = |object: &&[&'static str]| {
+
+    // Prefer an object whose names differ only in case.
+    let lower_case: BTreeSet<String> = functions.iter().map(|f| f.to_ascii_lowercase()).collect();
+    let fits_in_lower_case =
+        |object: &&[&str]| lower_case.iter().all(|f| object.contains(&f.as_str()));
+    let fits_by_synonyms = |object: &&[&'static str]| {
         let mut names = functions.iter().map(|f| canonical_name(object, f));
-        // Choose `RMW_REGISTER` only for an operation that a counter lacks.
-        let is_more = |f| *object != objects::RMW_REGISTER || !objects::COUNTER.contains(&f);
-        names.clone().flatten().any(is_more) && names.all(|f| f.is_some())
+        // `RMW_REGISTER` has all operations of a counter, and comes first. Leave a pure counter to
+        // `COUNTER`.
+        let is_counter_as_register = *object == objects::RMW_REGISTER
+            && names
+                .clone()
+                .flatten()
+                .all(|f| objects::COUNTER.contains(&f));
+        !is_counter_as_register && names.all(|f| f.is_some())
     };
-    all().find(is_small).or_else(|| all().find(has_names))
+    all()
+        .find(fits_in_lower_case)
+        .or_else(|| all().find(fits_by_synonyms))
 }
 
 /// Renames Knossos's micro-operations to Elle's, and gives a read without a result the result nil.

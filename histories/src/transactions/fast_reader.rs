@@ -1,5 +1,13 @@
-//! A fast reader for files that contain only transactions: one operation per line in Jepsen's EDN
-//! or as JSON, or Plume's format.
+//! A fast reader for files that contain only transactions, so that `tribunal verify` can check
+//! millions of them. It parses each line straight into the compact `Transactions`, without building
+//! events. It takes one event per line, in Jepsen's EDN or as JSON:
+//!
+//! ```text
+//! {:index 4, :time 90, :process 0, :type :ok, :f :txn, :value [[:r :x [1]] [:append :y 2]]}
+//! ```
+//!
+//! Files of the checker Plume, with lines such as `r(KEY,VALUE,SESSION,TRANSACTION)`, are passed on
+//! to their own reader.
 //!
 //! The general readers understand the same files and more. This one has no errors of its own: it
 //! gives up on any unusual line, and leaves the file to them.
@@ -36,11 +44,11 @@ pub(super) fn read(
         }
         _ => return Ok(None),
     };
-    let has_indices = header.is_some();
+    let is_own_format = header.is_some();
     let mut header = header.unwrap_or_else(|| Header::new("rw-register"));
     let mut reader = FastReader {
         builder: TxnBuilder::new(&header),
-        has_indices,
+        is_own_format,
         index_next: 0,
         order: LineOrder::default(),
         clients: FxHashMap::default(),
@@ -65,19 +73,22 @@ pub(super) fn read(
         }
     }
     let is_appended = |key: &Key| key.holds == Some(KeyType::List);
-    if !has_indices && reader.builder.all.keys.iter().any(is_appended) {
+    if !is_own_format && reader.builder.all.keys.iter().any(is_appended) {
         header.workload = "list-append".to_owned();
     }
     // Without increasing indices, the times decide the order. If times are equal, this reader has
     // relied on the order of the lines, which may not be real.
-    reader.builder.all.is_order_guessed = reader.order.has_odd_index && reader.order.has_ties;
+    reader.builder.all.is_order_guessed =
+        reader.order.lacks_rising_indices && reader.order.has_ties;
     Ok(Some((header, reader.builder.finish())))
 }
 
 struct FastReader {
     builder: TxnBuilder,
-    /// True if events have an index; otherwise their position is their index.
-    has_indices: bool,
+    /// True for Tribunal's own format, whose events keep the `index` that the file gives them. In
+    /// other formats, events are numbered by their position, and an `:index` only serves
+    /// `LineOrder` as evidence.
+    is_own_format: bool,
     index_next: u64,
     order: LineOrder,
     clients: FxHashMap<u64, ProcessState>,
@@ -88,7 +99,7 @@ struct FastReader {
 struct LineOrder {
     last_index: Option<i64>,
     /// True if some line has no index, or one that is not greater than that of the line before.
-    has_odd_index: bool,
+    lacks_rising_indices: bool,
     last_time: Option<i64>,
     /// True if some line has an earlier time than the line before.
     runs_back: bool,
@@ -100,10 +111,14 @@ struct LineOrder {
 impl LineOrder {
     /// Adds a line. Returns `None` if the lines must be sorted.
     fn add(&mut self, fields: &LineFields) -> Option<()> {
+        // The lines of the nemesis do not count.
         let Some(client) = fields.process? else {
             return Some(());
         };
-        self.has_odd_index |= fields.index <= self.last_index;
+        let is_rising = fields
+            .index
+            .is_some_and(|index| self.last_index.is_none_or(|last| last < index));
+        self.lacks_rising_indices |= !is_rising;
         self.last_index = fields.index;
 
         if let Some(time) = fields.time {
@@ -112,7 +127,7 @@ impl LineOrder {
         }
         // Increasing indices prove the order of the lines, whatever the times say. Without them,
         // the times decide, so the lines need sorting if a time goes back.
-        if self.has_odd_index && self.runs_back {
+        if self.lacks_rising_indices && self.runs_back {
             return None;
         }
         Some(())
@@ -139,8 +154,8 @@ impl FastReader {
         }
         text.open_record()?;
         let mut fields = LineFields::default();
-        let mut value = None;
-        let mut is_done = false;
+        let mut value_at = None;
+        let mut is_value_parsed = false;
         while text.peek() != b'}' {
             match text.name()? {
                 b"process" => fields.process = Some(text.process()?),
@@ -155,11 +170,12 @@ impl FastReader {
                 b"value" => {
                     // Parse the value at once if the fields that it needs came first. Otherwise
                     // come back to it.
-                    let is_known =
+                    let knows_event =
                         fields.process.is_some() && fields.kind.is_some() && fields.is_txn;
-                    is_done = is_known && (fields.index.is_some() || !self.has_indices);
-                    value = Some(text.at);
-                    match is_done {
+                    let knows_index = fields.index.is_some() || !self.is_own_format;
+                    is_value_parsed = knows_event && knows_index;
+                    value_at = Some(text.at);
+                    match is_value_parsed {
                         true => self.read_operation(&fields, &mut text)?,
                         false => text.skip_value()?,
                     }
@@ -167,6 +183,7 @@ impl FastReader {
                 b"error" | b"node" | b"fault" | b"exception" | b"clock-offsets" => {
                     text.skip_value()?
                 }
+                // The nemesis may have any field. On a client's line, an unknown field may matter.
                 _ if fields.process == Some(None) => text.skip_value()?,
                 _ => return None,
             }
@@ -175,15 +192,17 @@ impl FastReader {
         if text.peek() != b'\n' {
             return None;
         }
-        if !is_done {
-            text.at = value?;
+        if !is_value_parsed {
+            text.at = value_at?;
             self.read_operation(&fields, &mut text)?;
         }
         self.order.add(&fields)
     }
 
+    /// Parses the value of an event at the cursor, and begins or ends the transaction of its
+    /// client.
     fn read_operation(&mut self, fields: &LineFields, text: &mut LineCursor<'_>) -> Option<()> {
-        let index = match self.has_indices {
+        let index = match self.is_own_format {
             true => u64::try_from(fields.index?).ok()?,
             false => self.index_next,
         };
@@ -404,7 +423,8 @@ impl<'a> LineCursor<'a> {
         (self.name()? == b"nemesis").then_some(None)
     }
 
-    /// Reads null, a number, a string or a keyword.
+    /// Reads null, a number, a string or a keyword, as an `Atom`: the compact form of a key or a
+    /// value.
     #[inline]
     fn atom(&mut self, builder: &mut TxnBuilder) -> Option<Atom> {
         match self.peek() {
@@ -484,7 +504,8 @@ impl<'a> LineCursor<'a> {
 
 fn text_atom(text: &[u8], builder: &mut TxnBuilder) -> Option<Atom> {
     let text = std::str::from_utf8(text).ok()?;
-    // Strings with a number need a warning, which the general readers give.
+    // A string such as `"4"` may be meant as the number 4. Give up, because only the general
+    // readers warn about that.
     let is_number = text.parse::<i64>().is_ok();
     (!is_number).then(|| builder.atom(&text.into()))
 }

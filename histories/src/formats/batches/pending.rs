@@ -2,6 +2,12 @@
 //! the whole file. The parent module reads the file in batches of records, and adds the events of
 //! each batch here in a *packed*, or compact, form.
 //!
+//! There are two kinds of file:
+//!
+//! - One has a record for each event, so a call has two. `order_events` orders these.
+//! - The other has a record for each *whole* operation, with its start and its end. `order_calls`
+//!   orders these.
+//!
 //! The *outline* is the rest of the history: its header, notes and faults. A *session* is a
 //! sequence of one client's operations that becomes one process. As in the parent module, `None`
 //! means that the file must be read again without batches, with all records in memory.
@@ -20,9 +26,11 @@ const NEMESIS: u32 = u32::MAX;
 
 #[derive(Default)]
 pub(super) struct PendingEvents {
-    /// The events, in the order of the file. A record of a whole operation has two events. Any
-    /// other event has its client as its process. Clients that the file calls by a name rather than
-    /// a number are numbered from [`FIRST_NAMED`], which is subtracted here.
+    /// The events, in the order of the file. A whole operation has two.
+    ///
+    /// In a file of single events, each holds its client in the field `process`. That field
+    /// has only 32 bits. Clients that the file calls by a name are numbered from [`FIRST_NAMED`],
+    /// which is larger, so that offset is subtracted.
     events: Vec<PackedEvent>,
     has_numbered_client: bool,
     has_named_client: bool,
@@ -87,38 +95,37 @@ impl PendingEvents {
 
     /// Puts the events in order, and makes them the history of `packer`.
     pub(super) fn put_in_order(self, parsed: &RecordSet, packer: &mut Packer) -> Option<()> {
-        // Named clients get small numbers, which may clash with numbered clients. Give up on a file
-        // with both. `first` is the number that was subtracted from each client. `parsed.clients`
-        // holds the names of clients, so it is empty if all are numbered.
-        let first = match (
-            self.has_numbered_client,
-            self.has_named_client,
-            parsed.clients.is_empty(),
-        ) {
-            (_, false, true) => 0,
-            (false, _, false) => FIRST_NAMED,
-            _ => return None,
+        // Without their offset, named clients have small numbers, which may clash with those of
+        // numbered clients. So give up on a file with both. `parsed.clients` has the names.
+        let file_has_names = !parsed.clients.is_empty();
+        let offset = if !file_has_names && !self.has_named_client {
+            0
+        } else if file_has_names && !self.has_numbered_client {
+            FIRST_NAMED
+        } else {
+            return None;
         };
 
         let sessions = if parsed.decisions.are_whole {
-            self.order_calls(first, parsed, packer)?
+            self.order_calls(offset, parsed, packer)?
         } else {
-            self.order_events(first, parsed, packer)?
+            self.order_events(offset, parsed, packer)?
         };
         import::name_processes(&mut packer.outline, &parsed.clients, &sessions);
         Some(())
     }
 
-    /// Orders a log that has a record for each event.
+    /// Orders a log that has a record for each event. The ordering needs the real numbers of the
+    /// clients, so `offset` is added for it, and subtracted again for packing.
     fn order_events(
         mut self,
-        first: u64,
+        offset: u64,
         parsed: &RecordSet,
         packer: &mut Packer,
     ) -> Option<SessionMap> {
         let mark_of = |event: &PackedEvent| Mark {
             time: event.time,
-            client: client_of(event).map(|it| first + it),
+            client: client_of(event).map(|it| offset + it),
             kind: event.kind,
         };
         let log = EventLog {
@@ -126,6 +133,8 @@ impl PendingEvents {
             mark_at: &|at| mark_of(&self.events[at]),
             lacks_times: self.lacks_times,
         };
+        // The evidence is all that the file and the user's flags say about the order, apart from
+        // times.
         let mut arrangement = log.arrange(&parsed.evidence(), &mut packer.outline);
         // A clock that jumps back is handled only with the full records, which packing has dropped.
         if arrangement.step_back.is_some() {
@@ -133,8 +142,8 @@ impl PendingEvents {
         }
         arrangement.apply(&mut self.events);
 
-        // The faults are in the outline, with their positions in the file. Give them their new
-        // positions.
+        // `positions` has the old position of each event, and is empty if none has moved. The
+        // faults in the outline still have their old positions, so give them the new ones.
         if !arrangement.positions.is_empty() {
             packer.outline.order_by_time();
             let places = self
@@ -154,10 +163,12 @@ impl PendingEvents {
             let Some(client) = mark_of(event).client else {
                 return Process::Nemesis;
             };
+            // The arrangement has already chosen the processes if it had to order the events as
+            // calls.
             let process = arrangement
                 .process_at(at)
                 .unwrap_or_else(|| sessions.process_of(client, event.kind));
-            Process::Client(process - first)
+            Process::Client(process - offset)
         })?;
         Some(
             arrangement
@@ -169,7 +180,7 @@ impl PendingEvents {
     /// Orders a log that has one record for each operation.
     fn order_calls(
         mut self,
-        first: u64,
+        offset: u64,
         parsed: &RecordSet,
         packer: &mut Packer,
     ) -> Option<SessionMap> {
@@ -183,7 +194,7 @@ impl PendingEvents {
             let mut event = self.events_of(call)[usize::from(kind != Kind::Invoke)];
             event.time = call.time_of(kind);
             packer.sources_mut().order.push(call.place);
-            packer.add(event, Process::Client(call.process() - first))?;
+            packer.add(event, Process::Client(call.process() - offset))?;
         }
         Some(sessions)
     }
@@ -230,8 +241,9 @@ impl PendingEvents {
             let f = packer.function_of(&self.events_of(call)[0]);
             import::is_common_repeat(f, call, parsed.decisions.slack)
         };
-        // With a coarse clock, two real calls can easily have equal lines. The same holds for the
-        // kinds of call that `is_common_repeat` accepts.
+        // Two real calls can easily have equal lines if the clock is coarse, or if the calls are
+        // reads or too quick for the clock. The repeats are then harmless, and the user is asked
+        // about them only if the history is invalid.
         let is_harmless = is_coarse || repeats.iter().all(is_common);
         let line = packer.sources_mut().of_event(first.place).line;
         let line = packer.outline.files.describe(line as usize);
@@ -258,12 +270,16 @@ impl PendingEvents {
         for calls in moments.filter(|it| it.len() > 1) {
             contents.clear();
             contents.extend(calls.iter().map(|it| (content_of(it), it)));
-            contents.sort_unstable_by(|one, other| {
-                (&one.0, one.1.place).cmp(&(&other.0, other.1.place))
+            contents.sort_unstable_by(|(content, call), (other_content, other_call)| {
+                (content, call.place).cmp(&(other_content, other_call.place))
             });
 
-            let equal = contents.windows(2).filter(|both| both[0].0 == both[1].0);
-            repeats.extend(equal.map(|both| *both[1].1));
+            for both in contents.windows(2) {
+                let ((earlier_content, _), (content, call)) = (&both[0], &both[1]);
+                if content == earlier_content {
+                    repeats.push(**call);
+                }
+            }
         }
         repeats
     }

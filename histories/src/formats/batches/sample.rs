@@ -11,12 +11,13 @@ use super::Decisions;
 use crate::formats::fields::{OpRecord, RecordPart};
 use crate::formats::pairs::{PairedRecords, find_begins};
 
-/// The size of the sample. If each of a million keys occurs twice, this many records still show
-/// some of them twice.
+/// The size of the sample. A field is suspected to be a key only if its values repeat. Even if each
+/// of a million keys occurs only twice, this many records still show some repeats.
 const RECORDS_MAX: usize = 1 << 14;
 
-/// The number of records that are kept from whole batches: a quarter of the sample. A few
-/// operations of a kind show it as well as many.
+/// The most records that are kept regardless of their rank, because their batch was remarkable. A
+/// quarter of the sample is enough, since a few operations with a field raise the same question as
+/// many.
 const WHOLE_RECORDS_MAX: usize = RECORDS_MAX / 4;
 
 /// A sample of bounded size. Each operation gets a random rank: half of them at least 1, a quarter
@@ -34,7 +35,13 @@ impl Sample {
     /// field or question. It is kept whole, because a rare value may be the cause.
     pub(super) fn add(&mut self, pairs: &PairedRecords, is_remarkable: bool) {
         for (record, begin) in pairs.records.iter().zip(&pairs.begins) {
-            let Some(begin) = begin.filter(|_| record.part != RecordPart::Begin) else {
+            // A record is an invocation (`Begin`), a completion (`End`), or a whole operation. An
+            // invocation is sampled together with its completion, for which `begin` is its
+            // position.
+            if record.part == RecordPart::Begin {
+                continue;
+            }
+            let Some(begin) = *begin else {
                 continue;
             };
 
@@ -64,10 +71,12 @@ impl Sample {
         }
     }
 
+    /// Returns the sample in the order of the file, as if it were a short file of its own.
     pub(super) fn into_pairs(self, decisions: &Decisions) -> PairedRecords {
         let mut records = Vec::from_iter(self.records.into_iter().map(|(_, record)| record));
         records.sort_by_cached_key(|record| (record.place.line, record.place.column));
-        // `are_whole`: each record is a whole operation. `has_made_up`: the file names no clients.
+        // The sample shares two facts with the file: that each record is a whole operation, and
+        // that the clients were made up because the file names none.
         PairedRecords {
             begins: find_begins(&records),
             records,

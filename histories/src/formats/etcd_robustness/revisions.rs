@@ -1,6 +1,23 @@
-//! Uses the revisions in etcd's responses to place operations in time.
+//! Uses the revisions in the log of an etcd robustness test to prepare it for the checker.
 //!
-//! Each change of the store makes the next revision, so every order passes through all of them.
+//! A *revision* is etcd's counter of changes. Each change makes the next one, so every
+//! linearization must pass through all revisions in order. Three passes use that:
+//!
+//! 1. `check_empty_start` refuses a log that begins at a revision which its writes cannot explain.
+//! 2. `limit_unanswered` says which revisions each write without a response can have made.
+//! 3. `split_off_snapshots` moves each read of an old revision back to the time of that revision.
+//!
+//! An operation has the times `call` and `end`, an `argument`, and an `answer` unless it failed:
+//!
+//! ```text
+//! transact  {if: […], then: [{put: {key: a, value: x}}], else: […]}
+//!        -> {succeeded: true, results: […], revision: 8}
+//! range     {key: a, at: 8}
+//!        -> {found: [{key: a, value: x, modified: 8}], revision: 12}
+//! ```
+//!
+//! `at` asks for an old revision, and `modified` is the revision in which an entry was written. An
+//! answer has `refused` if the revision in `at` is compacted or in the future.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,8 +28,8 @@ use crate::formats::source::ParseResult;
 /// The revision of an empty store.
 const FIRST_REVISION: i64 = 1;
 
-/// The stand-in for all values that were written without a response and never read. It is longer
-/// than any value that is not a hash.
+/// The stand-in for all values that were written without a response and never read. It cannot equal
+/// a real value, because etcd's tests record only a hash of any value that is this long.
 const UNREAD: &str = "(a value that nobody read)";
 
 /// A key with its value.
@@ -78,8 +95,11 @@ impl EtcdOperation {
     }
 }
 
-/// Refuses a history whose lowest revision is beyond the reach of its writes. The store then had
-/// unknown content, and etcd's tests give no verdict either.
+/// Refuses a history whose store did not begin empty. Its content is then unknown, and etcd's tests
+/// give no verdict either.
+///
+/// Each write adds at most one revision. So if the lowest revision in any response is 5, at least 4
+/// writes must have led up to it.
 pub(super) fn check_empty_start(operations: &[EtcdOperation]) -> ParseResult<()> {
     let answered = operations
         .iter()
@@ -88,6 +108,7 @@ pub(super) fn check_empty_start(operations: &[EtcdOperation]) -> ParseResult<()>
         return Ok(());
     };
 
+    // Such a write began before that response, and has no higher revision in its own.
     let writes = operations
         .iter()
         .filter(|it| it.may_write() && it.call <= first.end);
@@ -101,8 +122,15 @@ pub(super) fn check_empty_start(operations: &[EtcdOperation]) -> ParseResult<()>
     Ok(())
 }
 
-/// Lists for each write without a response the revisions that it can have made. This changes no
-/// verdict, and spares the search from trying every set of such writes at every step.
+/// Lists for each write without a response the revisions that it can have made, in the field
+/// `may-make` of its argument. The checker's specification lets the write take effect only at
+/// those. This changes no verdict, and spares the search from trying every set of such writes at
+/// every step.
+///
+/// A write can have made a revision in two cases:
+///
+/// - A read has shown its key and value with that revision.
+/// - No response shows who made that revision (it is *free*), and it came after the write's call.
 pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
     let mut answered_writes = operations
         .iter()
@@ -116,14 +144,17 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
         return;
     }
 
-    let (mut seen, mut made_by) = (BTreeSet::new(), BTreeMap::<Write, BTreeSet<i64>>::new());
+    // The revisions in which the entries that reads returned were written: all, and by key and
+    // value.
+    let (mut shown_by_reads, mut made_by) =
+        (BTreeSet::new(), BTreeMap::<Write, BTreeSet<i64>>::new());
     for entry in operations.iter().flat_map(EtcdOperation::entries) {
         let write = write_of(entry.field("key"), entry.field("value"));
         let revision = number(entry.field("modified"));
-        seen.extend(revision);
+        shown_by_reads.extend(revision);
         made_by.entry(write).or_default().extend(revision);
     }
-    let free = free_revisions(operations, &seen);
+    let free = free_revisions(operations, &shown_by_reads);
 
     let progress = Progress::of(operations);
     for operation in operations
@@ -148,20 +179,26 @@ pub(super) fn limit_unanswered(operations: &mut [EtcdOperation]) {
     }
 }
 
-/// Returns the revisions that must have been made, but that no response attributes to a write.
-fn free_revisions(operations: &[EtcdOperation], seen: &BTreeSet<i64>) -> BTreeSet<i64> {
+/// Returns the revisions that may have been made, but that no response attributes to a write. Those
+/// in `shown_by_reads` are attributed: the read shows the key and the value of their write.
+fn free_revisions(operations: &[EtcdOperation], shown_by_reads: &BTreeSet<i64>) -> BTreeSet<i64> {
     // A request may name a revision in `at`. If it was answered, the store may have reached that
-    // revision.
+    // revision. The answer may also be a refusal of a future revision, and that may be any number.
+    // So limit it by what all operations together could make.
     let asked = operations.iter().filter(|it| it.answer.is_some());
     let asked = asked.filter_map(|it| number(it.argument.get("at")));
     let answered = operations.iter().filter_map(EtcdOperation::revision);
-    let reachable = FIRST_REVISION + operations.len() as i64;
-    let highest = answered.chain(asked).max().unwrap_or(0).min(reachable);
+    let highest_possible = FIRST_REVISION + operations.len() as i64;
+    let highest = answered
+        .chain(asked)
+        .max()
+        .unwrap_or(0)
+        .min(highest_possible);
 
     let writes = operations.iter().filter(|it| it.has_written());
-    let taken = BTreeSet::from_iter(writes.filter_map(EtcdOperation::revision));
+    let made_by_answered_writes = BTreeSet::from_iter(writes.filter_map(EtcdOperation::revision));
     let all = FIRST_REVISION + 1..=highest;
-    all.filter(|it| !taken.contains(it) && !seen.contains(it))
+    all.filter(|it| !made_by_answered_writes.contains(it) && !shown_by_reads.contains(it))
         .collect()
 }
 
@@ -198,11 +235,14 @@ pub(super) fn split_off_snapshots(operations: &mut [EtcdOperation]) -> Vec<EtcdO
     snapshots
 }
 
-/// The times at which the store is known to have had each revision.
+/// The bounds on the time at which the store made each revision.
+///
+/// Say that an operation ran from 10 to 15, and its response has the revision 8. It took effect
+/// somewhere in between. So at 10 the store was at most at revision 8, and at 15 at least there.
 struct Progress {
-    /// For each revision in a response, the latest call among the responses up to that revision.
+    /// For each revision in a response, the latest time at which the store was at most there.
     latest_calls: BTreeMap<i64, u64>,
-    /// For each revision in a response, the earliest end among the responses from that revision on.
+    /// For each revision in a response, the earliest time at which the store was at least there.
     earliest_ends: BTreeMap<i64, u64>,
 }
 

@@ -1,8 +1,15 @@
-//! Tells apart the clients of a history that has several files. A name that recurs in another file
-//! is another client, unless it resumes after the first has stopped, as in a rotated log.
+//! Tells apart the clients when `tribunal verify` reads several files as one history.
 //!
-//! By now, each name has been turned into a number. `own` is that number for a record, or `None` if
-//! the record names no client. The maps use it as their key.
+//! Two load generators may both call a thread `t1`, so a name that recurs in another file need not
+//! be the same client. In a rotated log, though, it is. The times tell these cases apart. Suppose
+//! that `t1` of `a.csv` began its last call at time 50, and `b.csv` is read next:
+//!
+//! | first record of a name in `b.csv` | its client |
+//! |---|---|
+//! | `t1` at time 60 | `t1` again, which *resumes* |
+//! | `t1` at time 10 | a new client, `t1 of b.csv` |
+//! | `t2` | `t2`, the first client with this name |
+//! | no name | a new client, `b.csv` |
 
 use std::path::Path;
 
@@ -13,17 +20,22 @@ use super::{Field, OpRecord, RecordPart, RecordSet};
 use crate::Process;
 use crate::formats::times::{RawTime, parse_time};
 
-/// The name by which flags refer to the file, when it stands in for a missing client field.
-const FIELD: &str = "file";
+/// If records name no client, their file acts as a client field with this name. The user can turn
+/// that off with `--field file=none`.
+const FILE_FIELD: &str = "file";
+
+/// A client's name within its file, which the parent module has already turned into a number.
+/// `None` stands for the records that name no client.
+type ClientName = Option<u64>;
 
 #[derive(Default)]
 pub(in crate::formats) struct FileClients {
     /// The number and the name of the current file; `None` if there is only one.
     file: Option<(usize, String)>,
     /// For each client of the current file, its number in the whole history.
-    renamed: FxHashMap<Option<u64>, u64>,
-    /// The clients that earlier files have had under each name.
-    namesakes: FxHashMap<Option<u64>, Vec<u64>>,
+    renamed: FxHashMap<ClientName, u64>,
+    /// For each name, all clients that have had it so far.
+    namesakes: FxHashMap<ClientName, Vec<u64>>,
     /// The latest time of each client so far.
     latest: FxHashMap<u64, RawTime>,
 }
@@ -33,6 +45,7 @@ impl FileClients {
         self.file.is_some()
     }
 
+    /// Notes the file from which the next record comes.
     pub(in crate::formats) fn enter(&mut self, number: usize, path: &Path) {
         if self.file.as_ref().is_none_or(|(last, _)| *last != number) {
             self.file = Some((number, path.display().to_string()));
@@ -41,13 +54,14 @@ impl FileClients {
     }
 
     /// Returns the client of this name that stopped last, among those that had stopped by `time`.
-    fn resumed(&self, own: Option<u64>, time: Option<RawTime>) -> Option<u64> {
-        let namesakes = self.namesakes.get(&own)?.iter();
+    fn resumed(&self, name: ClientName, time: Option<RawTime>) -> Option<u64> {
+        let namesakes = self.namesakes.get(&name)?.iter();
         let stopped = namesakes.filter_map(|it| Some((*self.latest.get(it)?, *it)));
         let (_, client) = stopped.filter(|(latest, _)| Some(*latest) <= time).max()?;
         Some(client)
     }
 
+    /// Updates the latest time of the record's client.
     pub(super) fn note_time(&mut self, record: &OpRecord) {
         if self.has_several_files()
             && let Some(client) = record.client_number()
@@ -62,46 +76,55 @@ impl FileClients {
 }
 
 impl RecordSet {
-    /// Names a record's client after its file, if it has no name, or one that an earlier file has used.
+    /// Replaces a record's client by its number in the whole history. Does nothing if there is only
+    /// one file.
     pub(super) fn name_by_file(&mut self, record: &mut OpRecord, fields: &RowFields) {
         let Some((_, path)) = &self.file_clients.file else {
             return;
         };
-        let own = record.client_number();
-        if record.is_nemesis() || own.is_none() && self.words.meanings.ignores(FIELD) {
+        let name = record.client_number();
+        let stays_without_client = name.is_none() && self.words.meanings.ignores(FILE_FIELD);
+        if record.is_nemesis() || stays_without_client {
             return;
         }
-        if let Some(known) = self.file_clients.renamed.get(&own) {
+        if let Some(known) = self.file_clients.renamed.get(&name) {
             record.client = Some(Process::Client(*known));
             return;
         }
 
+        // This is the first record with this name in the current file.
         let mut times = [Field::Start, Field::End, Field::Time].into_iter();
         let time = times.find_map(|role| parse_time(&fields.get(role)?.value));
-        // A record without a client continues an earlier file only if it is a completion.
-        let may_resume = own.is_some() || record.part == RecordPart::End;
-        let resumed = self.file_clients.resumed(own, time).filter(|_| may_resume);
-        // The name of a new client, or `None` if the record needs no new name: its client resumes
-        // an earlier client, or is the first with its name.
-        let name = match own {
-            _ if resumed.is_some() => None,
-            None => Some(path.clone()),
-            Some(_) if !self.file_clients.namesakes.contains_key(&own) => None,
-            Some(own) => {
-                let name = self.clients.iter().find(|(_, number)| **number == own);
-                let name = name.map_or(own.to_string(), |(name, _)| name.clone());
-                Some(format!("{name} of {path}"))
+        // Without names, each file is a client of its own. The exception is a file that begins with
+        // a completion: the invocation must be in an earlier file, so that file's client resumes.
+        let may_resume = name.is_some() || record.part == RecordPart::End;
+        let resumed = self.file_clients.resumed(name, time).filter(|_| may_resume);
+
+        let is_first_with_name = !self.file_clients.namesakes.contains_key(&name);
+        let client = match name {
+            _ if resumed.is_some() => resumed,
+            Some(_) if is_first_with_name => name,
+            Some(number) => {
+                let entry = self.clients.iter().find(|(_, it)| **it == number);
+                let text = entry.map_or(number.to_string(), |(text, _)| text.clone());
+                let new_name = format!("{text} of {path}");
+                Some(self.number_of_client(new_name))
+            }
+            None => {
+                let new_name = path.clone();
+                Some(self.number_of_client(new_name))
             }
         };
 
-        // The newly named client, or else the resumed client, or else the record's own.
-        let client = name.map(|it| self.number_of_client(it)).or(resumed).or(own);
         if resumed.is_none() {
-            let namesakes = self.file_clients.namesakes.entry(own).or_default();
+            let namesakes = self.file_clients.namesakes.entry(name).or_default();
             namesakes.extend(client);
         }
-        self.file_clients.renamed.extend(client.map(|it| (own, it)));
+        self.file_clients
+            .renamed
+            .extend(client.map(|it| (name, it)));
         record.client = client.map(Process::Client);
-        self.client_field.get_or_insert_with(|| FIELD.to_owned());
+        self.client_field
+            .get_or_insert_with(|| FILE_FIELD.to_owned());
     }
 }

@@ -1,11 +1,15 @@
 //! Extracts the keys that a file has packed into its values, as *tuples*.
 //!
-//! With several keys, Jepsen writes values as `[key value]`, a cas as `[key [old new]]` or
-//! `[key old new]`, and a transaction as `[key transaction]`; nothing marks them. A pair could also
-//! be a plain value. So values are split only if every operation has a pair, and some operation
-//! makes no sense otherwise, such as a read that is invoked with `[1 nil]`.
+//! With several keys, Jepsen writes values as `[key value]`, a cas as `[key [old new]]` or `[key
+//! old new]`, and a transaction as `[key transaction]`. Nothing marks these tuples, and a pair
+//! could also be a plain value. So values are split only if every call has the shape of a tuple,
+//! and one of these holds:
 //!
-//! A record is an invocation (`Begin`), a completion (`End`), or both (`Whole`).
+//! - All calls are invocations of `read`, `write` or `cas`, as in Jepsen's tests of registers.
+//! - Some call makes no sense without a key, such as a read that is invoked with `[1 nil]`.
+//!
+//! A record is an invocation (`Begin`), a completion (`End`), or a whole operation (`Whole`). A
+//! whole operation has its argument in `value`, and its response in `answer`.
 
 use super::RecordPart::{Begin, End, Whole};
 use super::{OpRecord, is_transaction, micro_name};
@@ -29,10 +33,12 @@ pub(in crate::formats) fn split_record(record: &mut OpRecord, are_transactions: 
     if record.is_nemesis() {
         return true;
     }
-    // There is nothing to split if the call already has a key, or the value is no tuple. Only a
-    // completion may lack a tuple.
-    if record.part != End && record.key.is_some() || tuple_value(record).is_none() {
-        return record.part == End;
+    let is_completion = record.part == End;
+    let is_call_with_key = !is_completion && record.key.is_some();
+    if is_call_with_key || tuple_value(record).is_none() {
+        // There is nothing to split. That is fine for a completion, which need not repeat the
+        // tuple.
+        return is_completion;
     }
     let Some((key, value)) = record.value.take().and_then(split_tuple) else {
         return false;
@@ -79,23 +85,26 @@ fn calls(records: &[OpRecord]) -> impl Iterator<Item = &OpRecord> {
 
 fn have_tuples(records: &[OpRecord]) -> bool {
     let are_pairs = calls(records).all(|call| call.key.is_none() && tuple_value(call).is_some());
-    if !are_pairs || calls(records).all(lacks_key) {
+    if !are_pairs || calls(records).all(begins_with_nil) {
         return false;
     }
 
-    // A whole read may have its response in this field, so only pairs in invocations prove tuples.
-    let are_register_calls = calls(records)
+    // Only invocations count here. A whole read may have its response in `value`, so a pair there
+    // may simply be the value that it found.
+    let are_register_invocations = calls(records)
         .all(|call| call.part == Begin && matches!(&*call.f, "read" | "write" | "cas"));
-    are_register_calls || calls(records).any(shows_key)
+    are_register_invocations || calls(records).any(shows_key)
 }
 
-/// Returns true if a call's pair begins with nil. In `[nil value]`, nil is a version that is not
-/// known yet.
-fn lacks_key(call: &OpRecord) -> bool {
+/// Returns true if a call's pair begins with nil, and so has no key. Jepsen's test of etcd has
+/// values `[version value]`. Its invocations are `[nil value]`, because the version is not known
+/// yet.
+fn begins_with_nil(call: &OpRecord) -> bool {
     let parts = call.value.as_ref().and_then(Value::as_list);
     matches!(parts, Some([Value::Null, ..]))
 }
 
+/// Returns true if a call's value is `[key transaction]`.
 fn holds_steps(call: &OpRecord) -> bool {
     let steps = tuple_value(call).and_then(Value::as_list);
     steps.and_then(<[Value]>::first).is_some_and(is_step)
@@ -104,9 +113,14 @@ fn holds_steps(call: &OpRecord) -> bool {
 /// Returns true if the value of a call makes no sense unless it contains a key.
 fn shows_key(call: &OpRecord) -> bool {
     match call.value.as_ref().and_then(Value::as_list) {
-        // `[key nil]` is a read's argument: a read takes no value, so the first part must be a key.
-        Some([_, Value::Null]) => call.part == Begin || call.f == "read" && call.answer.is_some(),
-        // `[key old new]`: a cas takes only two values.
+        // `[key nil]`: a read takes no value, so the first part must be a key. In a whole read, the
+        // pair is surely the argument only if the response is in another field.
+        Some([_, Value::Null]) => {
+            let is_answered_read = call.f == "read" && call.answer.is_some();
+            call.part == Begin || is_answered_read
+        }
+        // `[key old new]`: a cas takes only two values. Invocations of a cas are left to the rule
+        // for registers in `have_tuples`.
         Some([_, _, _]) => call.part == Whole,
         _ => holds_steps(call),
     }

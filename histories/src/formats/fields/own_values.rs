@@ -1,5 +1,17 @@
 //! Finds the argument and the response in the record of [an operation that the user's model
-//! defines](crate::formats::own_operations).
+//! defines](crate::formats::own_operations), for `tribunal verify --model`.
+//!
+//! The model names the parameters of each operation. For `resize(width, height)`, these three rows
+//! give the same argument, `{"width":1,"height":2}`:
+//!
+//! ```text
+//! {"op":"resize","width":1,"height":2}              a field for each parameter, as in a table
+//! {"op":"resize","args":[1,2]}                      a list of arguments
+//! {"op":"resize","value":{"width":1,"height":2}}    the whole argument in one field
+//! ```
+//!
+//! A record is an invocation (`Begin`), a completion (`End`), or a whole operation (`Whole`). Only
+//! the last has both an argument, in `value`, and a response, in `answer`.
 
 use std::collections::BTreeMap;
 
@@ -25,12 +37,15 @@ pub(super) fn fill(record: &mut OpRecord, fields: &mut RowFields, operations: &O
         RecordPart::End => (answer.or(value), None),
         RecordPart::Whole => (value, answer.or_else(|| fields.take(Field::Value))),
     };
+    // Take the rest, such as the status and the node, as for any other operation.
     fill_extras(record, fields);
 }
 
 /// Returns true if the record has NaN as the argument of an operation that takes none. That shows
 /// that the file writes NaN for an empty cell, as the export of a data frame does.
 pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> bool {
+    // The only value of a whole operation may be its response, where NaN can be a real result. If
+    // the response has a field of its own, `value` can only be the argument.
     let is_argument = record.part == RecordPart::Begin || record.answer.is_some();
     is_argument
         && record.value.as_ref().is_some_and(Value::is_nan)
@@ -40,7 +55,7 @@ pub(super) fn has_nan_for_nil(record: &OpRecord, operations: &OwnOperations) -> 
 impl RowFields<'_> {
     /// Takes the argument, or for a completion the value in the same field.
     fn take_own_value(&mut self, parameters: &[String], part: RecordPart) -> Option<Value> {
-        if self.has_field_for_each(parameters, part) {
+        if self.is_argument_spread(parameters, part) {
             let named = self
                 .fields
                 .extract_if(.., |it| parameters.iter().any(|name| *name == it.name));
@@ -60,8 +75,9 @@ impl RowFields<'_> {
         roles.into_iter().find_map(|role| self.take(role))
     }
 
-    /// Returns true if each parameter has a field of its own, as in a table.
-    fn has_field_for_each(&self, parameters: &[String], part: RecordPart) -> bool {
+    /// Returns true if the argument is spread over one field for each parameter. That needs all
+    /// these fields, and no field `value` that holds the whole argument instead.
+    fn is_argument_spread(&self, parameters: &[String], part: RecordPart) -> bool {
         let has_field = |name: &String| self.fields.iter().any(|it| it.name == *name);
         if parameters.is_empty() || !parameters.iter().all(has_field) {
             return false;
@@ -79,9 +95,10 @@ impl RowFields<'_> {
             };
             return parameters.len() > 1 && !value.value.as_map().is_some_and(has_all);
         }
-        // The field `value` is then the response, unless the record has another response, or is an
-        // invocation.
-        part != RecordPart::Begin && !self.has(Field::Result)
+        // There is a field `value` next to the parameters. If it can be the response, the
+        // parameters are the argument. It cannot be in an invocation, or next to another response.
+        let must_be_argument = part == RecordPart::Begin || self.has(Field::Result);
+        !must_be_argument
     }
 }
 

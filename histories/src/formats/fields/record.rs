@@ -1,7 +1,38 @@
-//! Extracts the name, the key and the value of an operation from the fields of one row.
+//! Extracts the name, the key and the value of an operation from one row of a log that `tribunal
+//! verify` imports. Users log operations in many shapes. These rows are all the same write:
 //!
-//! The parts of an operation may be in fields of their own, in a nested object such as Porcupine's
-//! `Input`, in the variant of an enum, or in one text such as `SET x 1`.
+//! ```text
+//! {"op":"set","key":"x","value":1}            fields of their own
+//! {"input":{"op":"set","key":"x","value":1}}  a nested object, as in Porcupine
+//! {"op":{"Set":{"key":"x","value":1}}}        the variant of an enum
+//! {"op":["set","x",1]}                        a command, as Redis' clients pass it
+//! {"op":"set x 1"}                            one text
+//! ```
+//!
+//! The parent module gives each field a *role* (`Field`) by its name, and adds it to a `RowFields`.
+//! Then it takes the parts of the operation out, in this order:
+//!
+//! 1. `take_operation` returns the name. If the name is inside an object or a command, the other
+//!    parts of that object or command become fields of the row.
+//! 2. `take_value` returns the argument. It may find the key in a list of arguments.
+//! 3. `take_key` returns the key.
+//! 4. After the response and the times are taken too, `take_ignored` returns the fields that are
+//!    left.
+//!
+//! Most roles explain themselves. These are the others:
+//!
+//! | role | typical names | holds |
+//! |---|---|---|
+//! | `Type` | `type`, `kind` | `invoke` or an outcome; in a nested object, the operation's name |
+//! | `KeyPart` | set by `--field NAME=key` | the key, or one of its parts |
+//! | `Name` | `queue`, `lock`, `url` | the name of the object, which stands in for a missing key |
+//! | `Within` | `table`, `bucket` | the container of the key |
+//! | `Id` | `id` | the key of a database row, if there is a container but no key |
+//! | `Input`, `Content` | `input`; `data` | a value, or a nested operation |
+//! | `Args` | `args` | a list of arguments, which may begin with the key |
+//! | `Parts` | `ops`, `txn` | the steps of a transaction |
+//! | `Status` | `status`, `ok`, `error` | a hint at the outcome |
+//! | `Aside` | `served_by` | nothing that matters |
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -18,8 +49,7 @@ use crate::objects::ArgumentChange::{IfAbsent, Same, Times};
 use crate::objects::{self, is_known};
 use crate::synonyms;
 
-/// The fields of a row, with their roles. A *role* is the meaning of a field, such as key or
-/// client. Fields that no step takes end up as ignored fields.
+/// The fields of a row, with their roles.
 #[derive(Debug, Default)]
 pub(super) struct RowFields<'a> {
     /// The fields. A taken field stays in its place, without a name and as [`Field::Aside`].
@@ -29,11 +59,13 @@ pub(super) struct RowFields<'a> {
     roles: u128,
     /// All fields that say how the operation ended.
     pub(super) statuses: Vec<StatusField>,
-    /// The kind of object, such as `queue`, if a field has that name.
+    /// `queue`, `stack` or `semaphore`, if a field has that name, as in `"queue":"jobs"`. This
+    /// helps to guess the workload.
     pub(super) named: Option<&'static str>,
-    /// True if the key is the number of a row.
+    /// True if the key came from a field `id` next to a table. That id may only number the log's
+    /// records, so the import asks the user if no id repeats.
     pub(super) is_row: bool,
-    /// The user's meanings, for fields in nested objects.
+    /// The meanings that the user has declared with flags such as `--field`.
     pub(super) meanings: Option<&'a Meanings>,
 }
 
@@ -51,8 +83,7 @@ fn bit_of(role: Field) -> u128 {
 }
 
 impl<'a> RowFields<'a> {
-    /// Adds a field. Among fields with the same role, the user's comes first, then Jepsen's own,
-    /// then the earliest.
+    /// Adds a field.
     #[inline(always)]
     pub(super) fn add(&mut self, role: Field, name: impl Into<Cow<'a, str>>, value: Value) {
         let name = name.into();
@@ -83,20 +114,30 @@ impl<'a> RowFields<'a> {
                 value = Value::Text(format!("/{path}"));
             }
         }
-        let is_jepsens = matches!(&*name, "type" | "f" | "key" | "value" | "time");
-        let is_declared = |name: &str| self.meanings.is_some_and(|it| it.field(name).is_some());
-        // Lookups find the first field of a role, so insert this one before those that it outranks.
-        let gives_way = |it: &RowField| {
-            // A field that the user has declared outranks all others, and one with Jepsen's name
-            // outranks the undeclared. Any field outranks one that is nil. Unknown fields and the
-            // parts of a key are all used, so they keep their order.
-            let is_outranked = || !is_declared(&it.name) && (is_jepsens || is_declared(&name));
-            let is_one_of_many = matches!(role, Field::Unknown | Field::KeyPart);
-            it.role == role && (it.value == Value::Null || !is_one_of_many && is_outranked())
-        };
-        let at = self.fields.iter().position(gives_way);
-        let at = at.unwrap_or(self.fields.len());
+        let at = self.position_by_rank(role, &name);
         self.fields.insert(at, RowField { role, name, value });
+    }
+
+    /// Returns the position at which to insert a new field. A lookup finds the first field of a
+    /// role, so the new field goes before the first one of its role that it outranks:
+    ///
+    /// - Any field outranks one that is nil.
+    /// - A field that the user has declared, or that has one of Jepsen's names, outranks an
+    ///   undeclared one.
+    fn position_by_rank(&self, role: Field, name: &str) -> usize {
+        let is_declared = |name: &str| self.meanings.is_some_and(|it| it.field(name).is_some());
+        let has_jepsens_name = matches!(name, "type" | "f" | "key" | "value" | "time");
+        let is_preferred_to =
+            |old: &str| !is_declared(old) && (has_jepsens_name || is_declared(name));
+        // All unknown fields and all parts of a key are used, so their names give them no rank.
+        let has_ranks = !matches!(role, Field::Unknown | Field::KeyPart);
+
+        let mut old_fields = self.fields.iter();
+        let outranked = old_fields.position(|old| {
+            let is_nil = old.value == Value::Null;
+            old.role == role && (is_nil || (has_ranks && is_preferred_to(&old.name)))
+        });
+        outranked.unwrap_or(self.fields.len())
     }
 
     /// Adds an unknown field. An object is flattened into fields such as `meta.tenant`.
@@ -128,9 +169,9 @@ impl<'a> RowFields<'a> {
         self.get(role).is_some()
     }
 
-    /// Treats a `timestamp` as the start if a later `responseTime` accompanies it, and that as the
-    /// end. By its name, `responseTime` has the role of a duration, but its value may turn out to
-    /// be a point in time.
+    /// Recognises a start and an end in a row such as `timestamp=1700000000
+    /// responseTime=1700000002`. By its name, `responseTime` is a duration. Its value shows that it
+    /// is the time of the response here.
     pub(super) fn detect_times(&mut self) {
         let value = |role| Some(&self.get(role)?.value);
         if let Some(end) = value(Field::Duration)
@@ -157,7 +198,8 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// Returns the start of a call that has a duration, or else its end.
+    /// For a call with a duration, returns the field with its one time: the start, or else the end.
+    /// The import later compares the units of these two fields.
     pub(super) fn time_beside_duration(&self) -> Option<WrittenTime<'a>> {
         self.get(Field::Duration)?;
         let written = |role| self.get(role).filter(|it| it.value != Value::Null);
@@ -204,13 +246,14 @@ impl<'a> RowFields<'a> {
 
     /// Takes the fields that are left, and that may say something about the operation.
     pub(super) fn take_ignored(&mut self) -> IgnoredFields {
-        // Skip fields without a name: row numbers, and the text before the first bar of a table.
-        let counts = |it: &RowField| !it.role.is_inert() && !it.name.is_empty();
-        if !self.fields.iter().any(counts) {
+        // An inert field only says who made the call, or when. The fields without a name are row
+        // numbers, and the text before the first bar of a table.
+        let may_matter = |it: &RowField| !it.role.is_inert() && !it.name.is_empty();
+        if !self.fields.iter().any(may_matter) {
             return Vec::new();
         }
 
-        let left = self.fields.drain(..).filter(counts);
+        let left = self.fields.drain(..).filter(may_matter);
         // A known field that is nil says nothing. An unknown field is kept even then.
         let left = left.filter(|it| it.role == Field::Unknown || it.value != Value::Null);
         left.map(|it| (it.name.into_owned(), it.value)).collect()
@@ -263,28 +306,39 @@ impl<'a> RowFields<'a> {
             }
             f => f,
         };
-        let is_named = f.is_some();
-        // The input, the content or the value may be an object with the operation's parts.
+
+        // Other fields may hold an object with the operation's parts, and perhaps with its name.
+        let has_op_field = f.is_some();
         for role in [Field::Input, Field::Content, Field::Value] {
-            // Once the operation has a name, an object in `value` is just the value that it writes.
-            if is_named && role == Field::Value || !self.may_have(role) {
-                continue;
-            }
-            if f.is_none()
-                && let Some(Value::Map(inner)) = self.take_if(role, is_variant)
-            {
-                f = self.open_operation(inner);
-            }
-            while let Some(Value::Map(inner)) =
-                self.take_if(role, |value| is_operation(value, role, f.is_some()))
-            {
-                self.add_nested(inner);
-                f = f.or_else(|| self.take(Field::Op).or_else(|| self.take(Field::Type)));
+            // In `{"op":"put","value":{"key":1}}`, the object is just the value that is written.
+            let is_plain_value = has_op_field && role == Field::Value;
+            if !is_plain_value && self.may_have(role) {
+                f = self.unpack_nested_operation(role, f);
             }
         }
+
         // The name may be a whole call, such as `SET x 1`.
         let call = f.as_ref().and_then(Value::as_text).and_then(parse_call);
         call.map(|(name, all)| self.add_call(name, all)).or(f)
+    }
+
+    /// Moves the parts of an operation from an object with this role into the row. Returns the name
+    /// of the operation: `f` if it is known already, or else the name in the object.
+    fn unpack_nested_operation(&mut self, role: Field, mut f: Option<Value>) -> Option<Value> {
+        // `{"input":{"Put":{"key":1}}}`
+        if f.is_none()
+            && let Some(Value::Map(inner)) = self.take_if(role, is_variant)
+        {
+            f = self.open_operation(inner);
+        }
+        // `{"input":{"op":"put","key":1}}`. The object may contain another with the same role.
+        while let Some(Value::Map(inner)) =
+            self.take_if(role, |value| is_operation(value, role, f.is_some()))
+        {
+            self.add_nested(inner);
+            f = f.or_else(|| self.take(Field::Op).or_else(|| self.take(Field::Type)));
+        }
+        f
     }
 
     /// Adds the arguments of a call, and returns its name. The options `NX`, `XX` and `GET` of
@@ -317,6 +371,7 @@ impl<'a> RowFields<'a> {
     }
 
     /// Takes `If-None-Match: *` from a write, which then succeeds only if the key has no value.
+    /// Returns true if `f` is such a write.
     pub(super) fn take_create_only(&mut self, f: &str) -> bool {
         let is_condition = |field: &RowField| {
             field.role == Field::Unknown
@@ -348,7 +403,7 @@ impl<'a> RowFields<'a> {
             (_, key) => Some(Value::List(parts.into_iter().chain(key).collect())),
         };
         let within = self.take_if(Field::Within, is_name);
-        // A number of a row says nothing without its table.
+        // An `id` is a key only next to a table, as the primary key of a database row.
         if within.is_some() && key.is_none() {
             key = self.take_if(Field::Id, is_name);
             self.is_row = key.is_some();
@@ -359,8 +414,15 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// Takes the value of the operation `f`. It may be spread over several fields, or be among the
-    /// arguments with the key.
+    /// Takes the value of the operation `f`, from the first of these sources that the row has:
+    ///
+    /// 1. the field `value`;
+    /// 2. the steps of a transaction, in a field such as `ops`;
+    /// 3. the arguments in `args`, without the key;
+    /// 4. fields for the parts of the value, such as `old` and `new`. These also replace a value of
+    ///    nil.
+    ///
+    /// Sources 2 and 3 are removed from the row even if an earlier source wins.
     pub(super) fn take_value(&mut self, f: &str) -> Option<Value> {
         let mut value = self.take(Field::Value);
         if let Some(steps) = self.take_if(Field::Parts, |steps| matches!(steps, Value::List(_))) {
@@ -390,7 +452,8 @@ impl<'a> RowFields<'a> {
         if is_scalar && is_cas(f) && self.has(Field::Old) && !self.has(Field::New) {
             self.add(Field::New, "new", value.take().unwrap_or_default());
         }
-        // Or `value` is a zero value, in a field of the struct that only other operations set.
+        // Or the cas has both `old` and `new`, and `value` is 0 or `""`. A Go program logs one
+        // struct for all operations, and prints such a zero for a field that it has not set.
         let is_unset =
             is_scalar && is_cas(f) && self.has(Field::Old) && outcome::is_zero(value.as_ref());
         if (is_unset || value.as_ref().is_none_or(|value| *value == Value::Null))
@@ -410,6 +473,7 @@ impl<'a> RowFields<'a> {
         micros.collect::<Option<_>>().map(Value::List)
     }
 
+    /// Converts a step such as `{"op":"read","key":"x","value":1}` into `["r","x",1]`.
     fn parse_micro(&mut self, step: &Value) -> Option<Value> {
         if let Value::List(_) = step {
             return Some(step.clone());
@@ -467,8 +531,8 @@ impl<'a> RowFields<'a> {
         }
     }
 
-    /// Keeps only the statuses that apply to the operation `f`. One of them may turn out to be its
-    /// result.
+    /// Keeps only the statuses that apply to the operation `f`. For a delete or a `contains`, the
+    /// status `found` is really the response, so it becomes the result.
     pub(super) fn retain_statuses(&mut self, f: &str) {
         let found = outcome::retain_statuses(&mut self.statuses, f);
         if let Some(found) = found.filter(|_| !self.has(Field::Result)) {
@@ -479,14 +543,14 @@ impl<'a> RowFields<'a> {
 
 /// Returns true if `f` names a compare-and-set.
 pub fn is_cas(f: &str) -> bool {
-    // The first letter rules out most names cheaply.
+    // The first letter rules out most names cheaply. The synonyms are like `compareAndSet` and
+    // `testAndSet`.
     f.starts_with(['c', 'C', 't', 'T'])
         && (f == "cas" || objects::canonical_name(&["cas"], f).is_some())
 }
 
-/// Returns true if an object in a field with this role holds the parts of an operation. If the
-/// operation is named already, the object may be a plain value, unless it is the input, or has a
-/// key or an expected value.
+/// Returns true if an object in a field with this role holds the parts of an operation, and is not
+/// just a value. `is_named` says whether the operation's name is known already.
 fn is_operation(value: &Value, role: Field, is_named: bool) -> bool {
     use Field::{Input, Key, New, Old, Op, Type};
     let Some(fields) = value.as_map() else {
@@ -496,11 +560,16 @@ fn is_operation(value: &Value, role: Field, is_named: bool) -> bool {
         return has_role(fields, &[Op, Type]);
     }
 
+    // The operation has its name already, so the object may be a plain value. It needs evidence: a
+    // key, an expected value, or a value inside an input. It must also have no field that is
+    // foreign to an operation.
+    let is_input_with_value = role == Input && has_role(fields, &[Field::Value, New]);
+    let has_evidence = is_input_with_value || has_role(fields, &[Key, Old]);
     let is_part = |role| matches!(role, Some(Key | Field::Value | Old | New | Op | Type));
-    let is_input = role == Input && has_role(fields, &[Field::Value, New]);
-    (is_input || has_role(fields, &[Key, Old])) && fields.keys().all(|it| is_part(Field::named(it)))
+    has_evidence && fields.keys().all(|it| is_part(Field::named(it)))
 }
 
+/// Returns true for a list such as `["SET","x",1]`.
 fn is_command(value: &Value) -> bool {
     matches!(value.as_list(), Some([Value::Text(name), ..]) if is_known(name))
 }
@@ -583,7 +652,9 @@ pub fn micro_name(f: &str) -> Option<&'static str> {
     synonyms::meaning("micro", &synonyms::normalize(f))
 }
 
-/// Replaces a special case by its [general form](objects::general_form).
+/// Replaces an operation that is a special case by its [general form](objects::general_form), which
+/// the checkers know. For example, `withdraw 5` becomes `add -5`, `getAndDecrement` becomes
+/// `get-and-add -1`, and `setnx 7` becomes `cas [nil 7]`.
 pub(super) fn generalize(record: &mut OpRecord) {
     let is_usual = matches!(&*record.f, "read" | "write" | "get" | "put" | "cas" | "txn");
     let general = (!is_usual).then(|| objects::general_form(&record.f));
@@ -592,8 +663,8 @@ pub(super) fn generalize(record: &mut OpRecord) {
     };
     record.f = name.to_owned();
     record.value = match (argument, record.value.take()) {
-        // `Times` multiplies the argument. A completion holds the response instead, which stays as
-        // it is.
+        // `Times` multiplies the amount, which is 1 if the call has none. A completion holds the
+        // response instead, which stays as it is.
         (Times(_), value) if record.part == RecordPart::End => value,
         (Times(by), Some(Value::Int(number))) => Some(number.saturating_mul(by).into()),
         (Times(by), _) => Some(by.into()),

@@ -1,21 +1,29 @@
-//! Recognises *options*: fields that the import has given no meaning, but whose names show that
-//! they change what an operation does, such as `if_match`, `permits` or `ttl`. The module
-//! `questions` asks the user about them.
+//! Recognises *options* in a log that `tribunal verify` imports. An option is a field whose name
+//! shows that it changes what an operation does, such as `if_match`, `permits` or `ttl`.
 //!
-//! No pattern in its values makes such a field harmless. Checkers do not know these options, so a
-//! verdict that may depend on one becomes unknown until the user has explained the field.
+//! The checkers know no options, so the import ignores these fields. Other ignored fields pass as
+//! harmless if they are constant, or look like ids. Options do not: `"ttl":5` on every write is
+//! constant, and still makes keys disappear. So a verdict that may depend on an option becomes a
+//! *question*, and stays unknown until the user has explained the field.
 //!
-//! | option | the verdict that becomes unknown |
-//! |---|---|
-//! | a condition of an update | valid |
-//! | a condition that can skip an update, a dry run, or a number of permits | valid or invalid |
-//! | the mode of a lock | invalid |
-//! | a time to live | valid, if a read returned a value that may have expired; invalid, if a key could have expired |
-//! | a priority or delay of a message | valid or invalid, if the values differ; invalid, if all messages have the same delay |
-//! | permission to read old values | invalid, if only these reads cause the violation |
+//! | option | example | valid is in doubt | invalid is in doubt |
+//! |---|---|---|---|
+//! | `Condition` | `if_match` | yes: an update may have ignored it | no: it only forbids more |
+//! | `Filter`, `DryRun` | `nx`, `dry_run` | yes: a skipped update may be visible | yes: a lost update may have been skipped |
+//! | `Permits` | `permits` | yes: too many may have been granted | yes: several holders may be right |
+//! | `LockMode` | `"mode":"shared"` | no | yes: several holders may be right |
+//! | `Expiry` | `ttl` | if a read returned a value after its expiry | if a key could have expired |
+//! | `Scheduling` | `priority`, `delay` | if the values differ: they change the order | likewise, and for any delay |
+//! | `WeakRead` | `"consistency":"ONE"` | no | yes: a stale read may be allowed |
 //!
-//! If a user's model or checker defines the operations, the mode of a lock and a time to live make
-//! either verdict unknown.
+//! If a user's model or checker defines the operations, `LockMode` and `Expiry` put either verdict
+//! in doubt.
+//!
+//! Each answer to a question is a flag, such as `--field ttl=none`. `verify` checks the file again
+//! under each. If they agree, and no other meaning is possible, the verdict stands after all.
+//!
+//! In the code, a *query* is an operation that returns a value that it found, and a *miss* is a
+//! query that found nothing.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -41,17 +49,23 @@ enum OptionKind {
     Condition,
     /// The update does nothing unless the filter matches, and may still report success.
     Filter,
+    /// The update is only validated, and changes nothing.
     DryRun,
+    /// The number of permits that a call takes from a semaphore, or returns.
     Permits,
+    /// The lock is taken shared, and not exclusively.
     LockMode,
+    /// A time to live.
     Expiry,
     /// A priority or a delay of a message.
     Scheduling,
+    /// Permission to read an old value.
     WeakRead,
 }
 
 /// Facts about a file that decide whether an option matters.
 pub(super) struct OptionContext<'a> {
+    /// The operations that took effect. Each has a `span`, with its start and its end.
     ops: &'a [CompletedOp<'a>],
     /// The number of units of the operations' times in a second, if the file shows it.
     ticks_per_second: Option<f64>,
@@ -65,23 +79,23 @@ impl<'a> OptionContext<'a> {
     pub(super) fn new(ops: &'a [CompletedOp<'a>], parsed: &RecordSet) -> Self {
         let first_time = ops.first().map_or(0, |op| op.span[0]);
         let mut ticks_per_second = times::epoch_ticks_per_second(first_time as f64);
-        // Jepsen counts nanoseconds. A time with a fraction is kept in billionths of its unit,
-        // which is taken to be a second.
+        // Jepsen counts nanoseconds. The import takes a time such as 12.5 for seconds, and has
+        // converted it to nanoseconds too.
         if parsed.is_jepsens || parsed.clock.has_fractions() {
             ticks_per_second = Some(1e9);
         }
+        let mut invocations = ops.iter().map(|op| op.begin);
         OptionContext {
             ops,
             ticks_per_second,
-            // `op.begin` is the operation's first record, and the second `begin` is that record's
-            // time.
-            has_times: ops.iter().all(|op| op.begin.begin.is_some()),
+            has_times: invocations.all(|record| record.begin.is_some()),
             has_own_operations: parsed.words.meanings.own_operations.is_some(),
         }
     }
 
-    /// Converts seconds to the file's unit of time. An unknown unit counts as seconds, so that
-    /// nothing expires later than it really does.
+    /// Converts seconds to the file's unit of time. An unknown unit counts as seconds, the largest
+    /// plausible one. The history then seems as long as it can have been, so no expiry is
+    /// overlooked.
     fn to_ticks(&self, seconds: f64) -> RawTime {
         (seconds * self.ticks_per_second.unwrap_or(1.0)) as RawTime
     }
@@ -96,6 +110,7 @@ impl<'a> OptionContext<'a> {
 
 /// A field that is an option of some operations.
 pub(super) struct OptionField<'a> {
+    /// The field's name and values.
     pub(super) column: &'a Column<'a>,
     kind: OptionKind,
     /// The operations on which the option has an effect, each with its value.
@@ -105,14 +120,16 @@ pub(super) struct OptionField<'a> {
 impl<'a> OptionField<'a> {
     /// Returns the field as an option, if it is named like one and has an effect on some operation.
     pub(super) fn recognize(column: &'a Column<'a>, file: &OptionContext<'a>) -> Option<Self> {
-        // The fields of a response come from the server, so they are not options.
+        // The import names the parts of a response like `answer.ttl`. They come from the server, so
+        // they are not options.
         if column.name.contains("answer") {
             return None;
         }
 
+        // A nested field has a name of several parts, such as `headers.if-match`.
         let parts: Vec<String> = column.name.split('.').map(normalize).collect();
         for kind in kinds_of(&parts, column) {
-            if is_label(kind, &parts, column, file) {
+            if only_describes_test(kind, &parts, column, file) {
                 continue;
             }
 
@@ -130,8 +147,7 @@ impl<'a> OptionField<'a> {
         None
     }
 
-    /// Returns the question about the field, if it may change this verdict in a way that no other
-    /// question covers.
+    /// Returns the question about the field, if the option puts this verdict in doubt.
     pub(super) fn question(&self, is_valid: bool, file: &OptionContext) -> Option<Question> {
         if !self.may_change(is_valid, file) {
             return None;
@@ -144,31 +160,33 @@ impl<'a> OptionField<'a> {
             self.column.describe()
         );
 
-        let tried = self.checkable_meaning(is_valid, file);
-        // A number of permits means nothing to a plain lock, so trying it settles nothing.
+        let tried = self.answers_to_try(is_valid, file);
+        // A question is open-ended if its answers miss the real meaning, so that their agreement
+        // proves nothing. That includes permits, because a plain lock ignores its argument.
         let is_open_ended = tried.is_empty() || self.kind == Permits;
         let answers = [field_answer(name, "none")].into_iter().chain(tried);
-        // The question matters only for this verdict. It is open-ended if the answers that can be
-        // tried do not cover all possible meanings.
         Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 
-    /// Returns true if the option may change a valid verdict, or an invalid one if `is_valid` is
-    /// false.
+    /// Returns true if the option puts this verdict in doubt, by the table in the header.
     fn may_change(&self, is_valid: bool, file: &OptionContext) -> bool {
         match self.kind {
-            // A condition only forbids more, so it cannot excuse a violation.
             Condition => is_valid,
             Filter | DryRun | Permits => true,
             // Equal priorities change no order. Equal delays may still explain a take that found
             // nothing.
-            Scheduling => self.column.values.len() > 1 || !is_valid && self.is_delay(),
+            Scheduling => {
+                let do_values_differ = self.column.values.len() > 1;
+                do_values_differ || (!is_valid && self.is_delay())
+            }
             LockMode | Expiry if file.has_own_operations => true,
             LockMode | WeakRead => !is_valid,
             Expiry if is_valid => self.is_read_after_expiry(file),
             Expiry => {
-                // A miss is a read that found nothing.
-                let can_be_seen = file.ops.iter().any(|op| op.is_miss() || sees_expiry(op));
+                let can_be_seen = file
+                    .ops
+                    .iter()
+                    .any(|op| op.is_miss() || depends_on_presence(op));
                 can_be_seen && self.may_have_expired(file)
             }
         }
@@ -178,20 +196,29 @@ impl<'a> OptionField<'a> {
         !normalize(self.column.name).contains("prio")
     }
 
-    /// Returns the answers under which a checker takes the option into account.
-    fn checkable_meaning(&self, is_valid: bool, file: &OptionContext) -> Vec<Answer> {
-        let field = |meaning| vec![field_answer(self.column.name, meaning)];
+    /// Returns the answers under which a checker takes the option into account. The list is empty
+    /// if no flag can express the option.
+    fn answers_to_try(&self, is_valid: bool, file: &OptionContext) -> Vec<Answer> {
+        // The answer `--field NAME=MEANING`.
+        let declare_as = |meaning| vec![field_answer(self.column.name, meaning)];
         match self.kind {
             _ if file.has_own_operations => Vec::new(),
-            Permits => field("value"),
-            Expiry if !is_valid && !file.ops.iter().any(sees_expiry) => field("expiry"),
-            Condition if self.holds_written_values(file) => field("condition"),
-            WeakRead => self.doubt_answers(),
+            // The number becomes the argument of the call.
+            Permits => declare_as("value"),
+            // `expiry` only makes the checker disregard misses. That cannot reveal a violation, and
+            // it excuses all effects of an expiry only if no other operation can notice one.
+            Expiry if !is_valid && !file.ops.iter().any(depends_on_presence) => {
+                declare_as("expiry")
+            }
+            // The write becomes a cas, which can expect a value but not a version.
+            Condition if self.holds_written_values(file) => declare_as("condition"),
+            WeakRead => self.skip_weak_reads(),
             _ => Vec::new(),
         }
     }
 
-    /// Returns a description of the option, and advice on how to get it checked.
+    /// Returns a description of the option, and advice on how to get it checked. A word in
+    /// brackets, such as `(info)`, is the value of the flag that follows this advice.
     fn explanation(&self, file: &OptionContext) -> (&'static str, &'static str) {
         const MODEL: &str = "check it with a model that has this parameter (--model)";
         let (meaning, remedy) = match self.kind {
@@ -224,14 +251,18 @@ impl<'a> OptionField<'a> {
         let name = normalize(self.column.name);
         let is_version = synonyms::words_in("version").any(|(_, word)| name.ends_with(word));
         let is_expected = |(op, value): &(&CompletedOp, &Value)| {
-            micro_name(&op.begin.f) == Some("w") && written.contains(value)
+            let is_write = micro_name(&op.begin.f) == Some("w");
+            is_write && written.contains(value)
         };
         !is_version && self.uses.iter().all(is_expected)
     }
 
-    /// Returns the single answer that gives all weak reads an unknown outcome.
-    fn doubt_answers(&self) -> Vec<Answer> {
-        let mut values: BTreeSet<String> = self.uses.iter().map(|it| it.1.to_text()).collect();
+    /// Returns the single answer that gives all weak reads an unknown outcome, so that they are not
+    /// checked. An example is `--outcome consistency:ONE=info`.
+    fn skip_weak_reads(&self) -> Vec<Answer> {
+        let values = self.uses.iter().map(|(_, value)| value.to_text());
+        let mut values: BTreeSet<String> = values.collect();
+        // `*` stands for any value.
         if values.len() > VALUES_MAX {
             values = BTreeSet::from(["*".to_owned()]);
         }
@@ -243,6 +274,7 @@ impl<'a> OptionField<'a> {
 
     /// Returns true if a read returned a value after all writes of that value may have expired.
     fn is_read_after_expiry(&self, file: &OptionContext) -> bool {
+        // For each key and written value, the time at which its last write expires.
         let mut deadlines = HashMap::new();
         for (op, value) in &self.uses {
             let deadline = self.deadline(op, value, file);
@@ -275,25 +307,27 @@ impl<'a> OptionField<'a> {
     }
 }
 
-/// The question for a file whose keys are known to expire, if ignoring reads of nil is not enough.
+/// Returns the question for a file whose keys are known to expire, as with `--field ttl=expiry`.
+/// The import then disregards all misses. A doubt remains if other operations can notice an expiry.
 pub(in crate::formats) fn expiry_question(
     pairs: &PairedRecords,
     parsed: &RecordSet,
 ) -> Option<Question> {
     let ops = completed_ops(pairs);
     let may_have_expired = OptionContext::new(&ops, parsed).lasts(parsed.lifetime?);
-    if !may_have_expired || !ops.iter().any(sees_expiry) {
+    if !may_have_expired || !ops.iter().any(depends_on_presence) {
         return None;
     }
 
     let topic = "when keys expired, which is not checked; a model can allow for that (--model)";
-    // `false`: the question matters only if the verdict is invalid.
-    Some(Question::without_answers(topic, false))
+    // An expiry can only excuse a violation.
+    let is_valid = false;
+    Some(Question::without_answers(topic, is_valid))
 }
 
 /// The kinds of option that a field may be, by the parts of its name.
 fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
-    let is_named = |list: &str| parts.iter().any(|part| has_name(list, part));
+    let is_named = |list: &str| parts.iter().any(|part| names_option(list, part));
     let lists = [
         ("filter", Filter),
         ("condition", Condition),
@@ -318,40 +352,46 @@ fn kinds_of(parts: &[String], column: &Column) -> Vec<OptionKind> {
     if column.values.iter().any(is_shared) {
         kinds.push(LockMode);
     }
-    // A holder is a field such as `flags` or `headers`, whose values may name options:
+    // The list `holder` has fields such as `flags` or `headers`, whose values may name options:
     // `"flags":"NX"`.
     if is_named("holder") {
-        let holds = |list| column.values.iter().any(|value| holds_name(list, value));
+        let holds = |list| column.values.iter().any(|value| holds_option(list, value));
         let held = lists.into_iter().filter(|(list, _)| holds(list));
         kinds.extend(held.map(|(_, kind)| kind));
     }
     kinds
 }
 
-/// Returns true if a field with a vague name or value only describes the test, because both reads
-/// and updates have it.
-fn is_label(kind: OptionKind, parts: &[String], column: &Column, file: &OptionContext) -> bool {
+/// Returns true if a field looks like an option, but only describes the test, as
+/// `"condition":"partitioned"` does. Its name or value must be vague, and an operation to which the
+/// option cannot apply must have it too.
+fn only_describes_test(
+    kind: OptionKind,
+    parts: &[String],
+    column: &Column,
+    file: &OptionContext,
+) -> bool {
     let is_vague = |value: &Value| match kind {
-        Condition => parts.iter().any(|part| has_name("vague", part)),
+        // The list `vague` has names such as `condition` and `expected`.
+        Condition => parts.iter().any(|part| names_option("vague", part)),
         // In etcd, `serializable` means a stale read. In other stores, it is the level of the whole
         // store.
         WeakRead => normalize(&value.to_text()) == "serializable",
         _ => false,
     };
     let mut cells = column.cells.iter();
-    // Look for the field on an operation to which the option cannot apply, such as a condition on a
-    // read.
     cells.any(|(at, value)| !applies_to(kind, &file.ops[*at]) && !is_off(value) && is_vague(value))
 }
 
-/// Returns true if a name is in a list of options, perhaps with a unit of time or the `x-` of a
-/// header.
-fn has_name(list: &str, name: &str) -> bool {
+/// Returns true if `words.txt` has a name in this list of options. The name may also end with a
+/// unit of time, or begin with the `x-` of a header.
+fn names_option(list: &str, name: &str) -> bool {
     let is_listed = |name: &str| synonyms::means("option", list, name);
+    // A number of permits is not a time, so it has no unit.
+    let may_have_unit = list != "permits";
     is_listed(name)
         || name.strip_prefix('x').is_some_and(is_listed)
-        // A number of permits is not a time, so it has no unit.
-        || list != "permits" && times::without_unit(name).any(|(stem, _)| is_listed(stem))
+        || (may_have_unit && times::without_unit(name).any(|(stem, _)| is_listed(stem)))
 }
 
 /// Returns true if a name is like `expected_version` or `x-goog-if-generation-match`.
@@ -360,34 +400,43 @@ fn is_compound_condition(name: &str) -> bool {
         let rest = rest.trim_end_matches("match").trim_end_matches("not");
         synonyms::means("version", "word", rest)
     };
-    let follows = |word| name.rsplit_once(word).is_some_and(|it| is_version(it.1));
-    synonyms::words_in("expecting").any(|(_, word)| follows(word))
+    // The list `expecting` has words such as `if`, `expected` and `required`.
+    let has_version_after = |word| {
+        name.rsplit_once(word)
+            .is_some_and(|(_, rest)| is_version(rest))
+    };
+    synonyms::words_in("expecting").any(|(_, word)| has_version_after(word))
         || name.ends_with("ifmatch")
         || name.ends_with("ifnonematch")
 }
 
 /// Returns true if a value such as `"NX"`, `["EX", 10]` or `{"If-Match": "a"}` names an option of a
 /// list.
-fn holds_name(list: &str, value: &Value) -> bool {
+fn holds_option(list: &str, value: &Value) -> bool {
     match value {
         Value::Text(text) => {
             let mut words = text.split([' ', ',', '|', '=', ':', '&']);
             words.any(|word| synonyms::matches("option", list, word))
         }
-        Value::List(all) => all.iter().any(|part| holds_name(list, part)),
+        Value::List(all) => all.iter().any(|part| holds_option(list, part)),
         Value::Map(fields) => fields.iter().any(|(name, part)| {
-            has_name(list, &normalize(name)) && !is_off(part) || holds_name(list, part)
+            let is_active_option = names_option(list, &normalize(name)) && !is_off(part);
+            is_active_option || holds_option(list, part)
         }),
         _ => false,
     }
 }
 
 fn applies_to(kind: OptionKind, op: &CompletedOp) -> bool {
+    // The names of a model's operations carry a prefix during the import. Look at the name without
+    // it.
     let f = unmasked(&op.begin.f);
     match kind {
         Condition | Filter | DryRun | Expiry => !is_query(f),
         Permits | LockMode => is_lock(f),
-        // `put` and `insert` are more often writes, whose priority changes no response.
+        // `put` and `insert` may mean `enqueue`, but they are more often writes, whose priority
+        // changes no response. `micro_name` knows the names of reads and writes, and so excludes
+        // them.
         Scheduling => canonical_name(QUEUE, f) == Some("enqueue") && micro_name(f).is_none(),
         WeakRead => is_query(f),
     }
@@ -398,9 +447,10 @@ fn is_lock(f: &str) -> bool {
     objects.iter().any(|it| canonical_name(it, f).is_some())
 }
 
-/// Returns true if an expiry can change the outcome of an operation, other than that of a plain
-/// read.
-fn sees_expiry(op: &CompletedOp) -> bool {
+/// Returns true if an expiry could change this operation in another way than by a miss. For
+/// example, an increment starts from 0 again, and a lock is free again. Any operation counts,
+/// except a get, a put, a delete, a transaction, and a cas that does not expect nil.
+fn depends_on_presence(op: &CompletedOp) -> bool {
     let f = &op.begin.f;
     let expected = op.begin.value.as_ref().and_then(Value::as_list);
     // A cas that expects nil succeeds once the key has expired.
@@ -414,27 +464,36 @@ fn sees_expiry(op: &CompletedOp) -> bool {
     !is_plain && f != "txn"
 }
 
-/// Returns true if the value differs from the default of the option.
+/// Returns true if the value differs from the default of the option. Most options are off by
+/// default. The arms with a comment are the exceptions.
 fn has_effect(kind: OptionKind, parts: &[String], value: &Value) -> bool {
     let word = normalize(&value.to_text());
     let is_named = |name: &str| parts.iter().any(|part| part == name);
     match kind {
-        // Version 0 and `prevExist=false` demand that the key does not exist.
+        // Either value of etcd's `prevExist` is a demand: that the key exists, or that it does not.
         Condition | Filter if is_named("prevexist") => true,
+        // A write overwrites by default, so only `overwrite=false` can skip it.
         Filter if ["overwrite", "upsert", "replace"].into_iter().any(is_named) => word == "false",
+        // Version 0 demands that the key does not exist.
         Condition => *value == Value::Int(0) || !is_off(value),
+        // The default is one permit.
         Permits => matches!(value, Value::Int(permits) if *permits != 1),
+        // A lock is exclusive by default. `exclusive=false` and `mode=shared` both change that.
         LockMode if is_named("exclusive") || is_named("write") => is_off(value),
         LockMode => !is_off(value) && !synonyms::means("mode", "exclusive", &word),
+        // A read is consistent by default. `consistent=false` and `consistency=ONE` both change
+        // that.
         WeakRead if is_named("consistent") || is_named("consistentread") => is_off(value),
         WeakRead if is_named("consistency") || is_named("consistencylevel") => {
             synonyms::means("mode", "weak", &word)
         }
+        // A time to live of -1 means forever.
         Expiry => !is_off(value) && *value != Value::Int(-1),
         Filter | DryRun | Scheduling | WeakRead => !is_off(value),
     }
 }
 
+/// Returns true for a value such as `false`, 0, `none` or an empty text.
 fn is_off(value: &Value) -> bool {
     let word = normalize(&value.to_text());
     word.is_empty() || synonyms::means("mode", "off", &word)

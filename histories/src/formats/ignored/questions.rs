@@ -1,11 +1,34 @@
-//! Questions about ignored fields that may change the verdict. Such a field may be a part of the
-//! key, an amount, a condition, an expiry, or a sign that the call never happened.
+//! Builds the questions about *ignored fields*: the fields of a log for which `tribunal verify` has
+//! found no use. Here, it ignores `org`, so the read seems to have lost a write:
 //!
-//! An `Answer` is a reply that the user can give to a question. In the name of a field, as in
-//! `delete.answer`, "answer" means the response of the system instead.
+//! ```text
+//! {"op":"write","key":"x","value":1,"org":"a",…}
+//! {"op":"write","key":"x","value":2,"org":"b",…}
+//! {"op":"read","key":"x","result":1,"org":"a",…}
+//! ```
 //!
-//! Each meaning gives a way to read the file, which can then be checked. If all ways give the same
-//! verdict, the field does not matter.
+//! The question lists plausible meanings of the field as *answers*, each of which is a set of
+//! flags. `verify` checks the file again under each answer. With `--field org=key` this log is
+//! valid, so the verdict is unknown, and the user has to choose. If all answers agree, the verdict
+//! stands.
+//!
+//! | the field may be | answer | tried if the verdict is |
+//! |---|---|---|
+//! | a part of the key | `--field NAME=key` | either |
+//! | the amount of an increment | `--field NAME=amount` | either |
+//! | the real response | `--field NAME=result` | either |
+//! | the value that a write expects | `--field NAME=condition` | either |
+//! | a condition that did not hold | `--outcome NAME:VALUE=fail` | valid |
+//! | a time to live | `--field NAME=expiry` | invalid |
+//! | a sign that the call had no effect, or may have had none | `--outcome NAME:VALUE=fail` or `=info` | invalid |
+//!
+//! The parent module classifies the values of each field. A `Label` has one value for all
+//! operations of a name. A `Descriptive` field behaves like an id, a clock, or a property of the
+//! client or the key. Any other field is `Unexplained`. Fields with telling names, such as `ttl`,
+//! get a question of their own from the module `options`.
+//!
+//! In the code, a *query* is an operation that returns a value that it found, and a *miss* is a
+//! query that found nothing. All other operations are *updates*.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -16,13 +39,14 @@ use crate::formats::ambiguity::{field_answer, fields_answer};
 use crate::formats::fields::{Field, RecordSet, micro_name};
 use crate::formats::outcome::{ALL_FIELDS, Meanings, is_count, is_zero, may_be_results};
 use crate::formats::pairs::PairedRecords;
-use crate::formats::times::{UNIT, parse_time};
+use crate::formats::times::{RawTime, UNIT, parse_time};
 use crate::objects::{KV, canonical_name};
 use crate::{Answer, Choice, History, Kind, Question, Value};
 
-/// The maximum number of fields that are described or joined to a key. `VALUES_MAX` limits the
-/// values of a field that are tried one by one.
+/// The maximum number of fields that are described or joined to a key.
 const FIELDS_MAX: usize = 16;
+
+/// The maximum number of a field's values that are tried one by one.
 pub(super) const VALUES_MAX: usize = 8;
 
 /// The maximum number of harmless fields that a suggested command line names. More would not fit on
@@ -31,12 +55,15 @@ const NAMED_MAX: usize = 2;
 
 /// Facts about the operations of a file, which limit the meanings of its fields.
 struct FileFacts<'a> {
+    /// The values that updates wrote.
     written: HashSet<&'a Value>,
     has_keys: bool,
     /// True if some read found nothing.
     has_misses: bool,
-    /// True if the file is in Jepsen's terms, where `:ok` says that a call took effect.
+    /// True for a history in Jepsen's format. There, `:ok` says that a call took effect, and tests
+    /// often add fields of their own. So fewer meanings are plausible.
     is_jepsens: bool,
+    /// The meanings that the user has already declared with flags.
     meanings: &'a Meanings,
 }
 
@@ -52,37 +79,36 @@ fn is_no(value: &Value) -> bool {
 }
 
 impl<'a> FieldProfile<'a> {
-    /// Returns the meanings that may change this verdict; `None` if there are none.
+    /// Returns the field with the answers that may change this verdict; `None` if there are none.
     fn meanings(&self, is_valid: bool, file: &FileFacts) -> Option<OpenField<'a>> {
         let column = self.column;
-        // A `Label` has one value for each kind of operation. A `Descriptive` field behaves like an
-        // id, a clock or a property of the client or key. Any other is `Unexplained`. For a
-        // response and a valid verdict, a single value counts as a label.
-        let pattern = self.pattern(self.is_answer() && is_valid);
-        let is_option = self.may_be_option(pattern);
-        let may_be_result = self.may_be_result();
-        // A condition can break a valid history. An invalid one may be excused by an expiry or by
-        // calls without effect.
+        // A field that a single operation has is normally `Unexplained`. But a part of a response
+        // was no condition of the call, so it is not held against a valid verdict.
+        let is_one_enough = self.is_part_of_response() && is_valid;
+        let pattern = self.pattern(is_one_enough);
+        let is_parameter = self.looks_like_parameter(pattern);
+        let is_response_of_updates = self.may_be_response_of_updates();
+        // `may_matter` enables the last four rows of the table in the header.
         let may_matter = match is_valid {
             true => pattern == Unexplained && self.may_be_condition(file),
-            false => pattern == Unexplained || is_option || may_be_result,
+            false => pattern == Unexplained || is_parameter || is_response_of_updates,
         };
 
         let field = |meaning| field_answer(column.name, meaning);
         let is_key = self.may_be_key(pattern, is_valid, file);
         let mut answers = Vec::from_iter(is_key.then(|| field("key")));
         answers.extend(self.may_be_amount(pattern).then(|| field("amount")));
-        if may_be_result || self.is_dropped_answer(file) {
+        if is_response_of_updates || self.may_be_response_of_reads(file) {
             answers.push(field("result"));
         }
         if may_matter {
             answers.extend(self.condition_answer(is_valid, file));
         }
         if may_matter && is_valid {
-            answers.extend(self.refusal_answers());
+            answers.extend(self.unmet_condition_answers());
         }
         if may_matter && !is_valid {
-            answers.extend(self.excuse_answers(is_option, file));
+            answers.extend(self.excuse_answers(is_parameter, file));
         }
 
         if answers.is_empty() {
@@ -92,49 +118,52 @@ impl<'a> FieldProfile<'a> {
     }
 
     /// Returns the meanings that would explain a violation: an expiry, or calls without an effect.
-    fn excuse_answers(&self, is_option: bool, file: &FileFacts) -> Vec<Answer> {
+    fn excuse_answers(&self, is_parameter: bool, file: &FileFacts) -> Vec<Answer> {
         let mut answers = Vec::new();
         if self.may_be_expiry(file) {
             answers.push(field_answer(self.column.name, "expiry"));
         }
-        if self.may_cast_doubt(file) {
+        if self.may_excuse_calls(file) {
             let refusals = self.column.values.iter().filter(|value| is_no(value));
             answers.extend(refusals.map(|value| self.outcome_answer(&value.to_text(), Kind::Fail)));
-            answers.extend(self.doubt_answers(is_option));
+            answers.extend(self.unknown_outcome_answers(is_parameter));
         }
         answers
     }
 
-    /// Returns true if the field may have forbidden an update. Jepsen's suites, which are its tests
-    /// for single systems, also pass modes, and keys that every call has; those are not conditions.
+    /// Returns true if the field may have forbidden an update.
     fn may_be_condition(&self, file: &FileFacts) -> bool {
-        let is_suites_own = self.is_everywhere || self.is_on_queries || self.is_mode();
-        self.is_on_updates && !(file.is_jepsens && is_suites_own)
+        // Jepsen's tests add their own bookkeeping to calls. There, a field can be a condition only
+        // if it is special to some updates, and has digits, as a version does.
+        let is_bookkeeping = self.is_everywhere || self.is_on_queries || self.is_mode();
+        self.is_on_updates && !(file.is_jepsens && is_bookkeeping)
     }
 
-    /// Returns true if the field may excuse a violation. In Jepsen's terms, a call that is `:ok`
-    /// took effect, so only a mode can excuse one: a read may ask for an old value, and a lock may
-    /// be shared.
-    fn may_cast_doubt(&self, file: &FileFacts) -> bool {
+    /// Returns true if the field may excuse a violation, by saying that its calls should not count.
+    fn may_excuse_calls(&self, file: &FileFacts) -> bool {
+        // In Jepsen's format, a call that is `:ok` took effect, so nothing excuses a write. A mode
+        // can still excuse other calls: a read may ask for an old value, and a lock may be shared.
         let is_on_writes = self.is_on_updates && self.are_updates_writes();
-        !file.is_jepsens || self.is_mode() && !is_on_writes
+        !file.is_jepsens || (self.is_mode() && !is_on_writes)
     }
 
-    /// Returns true if the field only holds words or booleans. Digits suggest a node, an id, a
-    /// version or a time.
+    /// Returns true if the field looks like a *mode*: it only holds words or booleans. Digits
+    /// suggest a node, an id, a version or a time.
     fn is_mode(&self) -> bool {
         let has_digits = |value: &Value| value.to_text().contains(char::is_numeric);
         self.column.all(|value| !has_digits(value))
     }
 
-    /// Returns the answers that say that the field is a condition, and that it should have stopped
-    /// the update.
-    fn refusal_answers(&self) -> Vec<Answer> {
+    /// Returns one answer for each value of the field, which says that updates with this value have
+    /// failed. If the field is a condition that did not hold, such an update should have had no
+    /// effect. Treating it as failed reveals the bug, because a read of its value then becomes a
+    /// violation.
+    fn unmet_condition_answers(&self) -> Vec<Answer> {
         let updates = self.cells().filter(|(op, _)| !op.is_query);
         let values: BTreeSet<&Value> = updates.map(|(_, value)| value).collect();
         let mut values: Vec<String> = values.iter().map(|value| value.to_text()).collect();
         if values.len() > VALUES_MAX && !self.is_on_queries {
-            // `*` stands for any value.
+            // `*` stands for any value. It would also fail the queries, if they had the field.
             values = vec!["*".to_owned()];
         }
 
@@ -144,60 +173,84 @@ impl<'a> FieldProfile<'a> {
             .collect()
     }
 
-    /// Returns true if the field is a part of the system's response.
-    fn is_answer(&self) -> bool {
+    /// Returns true if the field is a part of the system's response. The import names these fields
+    /// like `answer.version`, or `delete.answer` for the whole response of a delete.
+    fn is_part_of_response(&self) -> bool {
         self.column.name.contains("answer")
     }
 
+    /// Returns true if all updates with this field are transactions, or those of a key-value store.
     fn are_updates_writes(&self) -> bool {
         let is_write = |f: &str| f == "txn" || canonical_name(KV, f).is_some();
         let mut ops = self.cells().map(|(op, _)| op);
         ops.all(|op| op.is_query || is_write(&op.begin.f))
     }
 
-    /// Returns true if the field has a pattern, but looks like an option of some operations:
-    /// `shared: true`, `ttl: 9`.
-    fn may_be_option(&self, pattern: FieldPattern) -> bool {
-        // A deadline grows with time, and so may a priority. `is_later` accepts a value that is
-        // after the operation's start, or so large that it is probably a time since 1970.
-        let is_later = |(op, it): (&CompletedOp, _)| {
-            parse_time(it).map(|it| it / UNIT) > Some(op.span[0].min(100_000_000))
-        };
-        let is_deadline = || !self.are_updates_writes() || self.cells().all(is_later);
+    /// Returns true if the field has a harmless pattern, but still looks like a parameter that
+    /// changes some operations, such as `peek: true` on reads or `keep_for: 9` on writes.
+    fn looks_like_parameter(&self, pattern: FieldPattern) -> bool {
+        /// Any recent time since 1970 is above this, even in seconds.
+        const SINCE_1970_MIN: RawTime = 100_000_000;
+
+        // A parameter is a flag that only queries or only updates have, or a number that no query
+        // has.
         let is_true = |it: &Value| *it == Value::Bool(true);
         let is_flag = self.is_on_updates != self.is_on_queries && self.column.all(is_true);
-        let is_number = |it: &Value| parse_time(it).is_some_and(|number| number != 0);
-        let is_limit = !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
-        // An option is a flag that only reads or only updates have, or a number that no read has.
-        // It must be constant, or else change like a deadline.
-        (is_flag || is_limit && self.column.all(is_number))
-            && (pattern == Label || pattern == Descriptive && !self.is_answer() && is_deadline())
+        let is_nonzero = |it: &Value| parse_time(it).is_some_and(|number| number != 0);
+        let may_be_limit = !self.is_on_queries && (!self.is_everywhere || self.column.has_unit());
+        let is_limit = || may_be_limit && self.column.all(is_nonzero);
+        if !is_flag && !is_limit() {
+            return false;
+        }
+
+        // A deadline lies after the start of its call. The two may have different units, so any
+        // time since 1970 counts too. `parse_time` returns the number multiplied by `UNIT`.
+        let is_deadline = |(op, it): (&CompletedOp, _)| {
+            parse_time(it).map(|it| it / UNIT) > Some(op.span[0].min(SINCE_1970_MIN))
+        };
+        match pattern {
+            Label => true,
+            // A parameter may grow like a clock: the priority of a message, or the deadline of a
+            // write.
+            Descriptive => {
+                !self.is_part_of_response()
+                    && (!self.are_updates_writes() || self.cells().all(is_deadline))
+            }
+            Unexplained => false,
+        }
     }
 
     /// Returns true if the field may be a part of the key, such as a tenant.
     fn may_be_key(&self, pattern: FieldPattern, is_valid: bool, file: &FileFacts) -> bool {
         let column = self.column;
-        let is_on_begin = |(op, _): (&CompletedOp, _)| {
+        let is_in_request = |(op, _): (&CompletedOp, _)| {
             let mut fields = op.begin.extras().ignored.iter();
             op.begin.f != "txn" && fields.any(|(name, _)| name == column.name)
         };
         // A part of the key is a repeating name that every request has.
-        let has_names = !self.is_answer() && column.has_names() && column.repeats();
-        if !has_names || !self.is_everywhere || !self.cells().all(is_on_begin) {
+        let has_names = !self.is_part_of_response() && column.has_names() && column.repeats();
+        if !has_names || !self.is_everywhere || !self.cells().all(is_in_request) {
             return false;
         }
         match pattern {
             Label => false,
+            // Jepsen's tests often add fields, so a valid verdict is not doubted for one.
             Unexplained => !(file.is_jepsens && is_valid),
-            // A tenant has several clients; another name for the client is not a part of the key.
-            // `constant_in` returns the number of clients or keys, if the field has one value for
-            // each of them.
+            // The field seems harmless, and the calls have a key already. So demand clear signs of
+            // a tenant: it has several clients, shares keys with other tenants, and reads only its
+            // own data. `constant_in` returns the number of clients or keys, if the field has one
+            // value for each.
             Descriptive if file.has_keys => {
-                self.constant_in(|it| it.client) != Some(column.values.len())
-                    && self.constant_in(|it| &it.key).is_none()
+                let only_renames_clients =
+                    self.constant_in(|it| it.client) == Some(column.values.len());
+                let shares_keys = || self.constant_in(|it| &it.key).is_none();
+                // `is_reused` is true if one value of the field has updated some key twice.
+                !only_renames_clients
+                    && shares_keys()
                     && self.is_reused()
                     && self.keeps_data_apart() == Some(true)
             }
+            // The calls have no key, so this field may be it, unless a read disproves that.
             Descriptive => !is_valid && self.keeps_data_apart() != Some(false),
         }
     }
@@ -226,47 +279,60 @@ impl<'a> FieldProfile<'a> {
             let is_sum = is_count(&op.begin.f) || op.begin.f.contains("-and-");
             is_sum && matches!(value, Value::Null | Value::Int(-1 | 1))
         };
-        let varies = pattern == Unexplained || pattern == Label && self.column.values.len() > 1;
+        // A label with several values differs by operation, such as 1 for `incr` and -1 for `decr`.
+        let varies = pattern == Unexplained || (pattern == Label && self.column.values.len() > 1);
         (varies || !self.is_everywhere)
             && self.column.all(|it| matches!(it, Value::Int(_)))
             && self.cells().any(lacks_amount)
     }
 
+    /// Returns true if the field may be a time to live that explains some miss.
     fn may_be_expiry(&self, file: &FileFacts) -> bool {
-        let is_limit = |(op, it): (&CompletedOp, _)| !op.is_query && parse_time(it).is_some();
-        !self.is_everywhere && !self.is_answer() && file.has_misses && self.cells().any(is_limit)
+        let is_number_on_update =
+            |(op, it): (&CompletedOp, _)| !op.is_query && parse_time(it).is_some();
+        !self.is_everywhere
+            && !self.is_part_of_response()
+            && file.has_misses
+            && self.cells().any(is_number_on_update)
     }
 
-    /// Returns true if the field holds the responses of deletes or additions, which are never just
-    /// ignored.
-    fn may_be_result(&self) -> bool {
+    /// Returns true if the field holds responses of deletes or additions that the import took for
+    /// mere acknowledgements, but that may be results, such as 201 for an increment.
+    fn may_be_response_of_updates(&self) -> bool {
         let f = self.column.name.strip_suffix(".answer");
         f.is_some_and(|f| may_be_results(f, self.column.values.iter().copied()))
     }
 
     /// Returns true if the field may be the real response of reads. It holds written values, and
     /// either it is named like a response, or the reads' own response is never set.
-    fn is_dropped_answer(&self, file: &FileFacts) -> bool {
+    fn may_be_response_of_reads(&self, file: &FileFacts) -> bool {
         let role = Field::named(self.column.name);
         let of_reads = || self.cells().filter(|(op, _)| op.is_query);
-        let may_be_answer = matches!(role, Some(Field::Result | Field::Value | Field::Content))
+        let may_be_response = matches!(role, Some(Field::Result | Field::Value | Field::Content))
             || of_reads().all(|(op, _)| is_zero(op.end.result()) && !op.is_miss());
-        may_be_answer
+        may_be_response
             && of_reads().any(|(op, it)| file.written.contains(it) && op.end.result() != Some(it))
     }
 
-    /// Returns the answer for a field of writes that holds written values. It may be the value that
-    /// the writes expect, or the value that they replaced.
+    /// Returns the answer for a field of writes that holds written values. In a request, it may be
+    /// the value that the write expects, which makes the write a cas. As the response, it may be
+    /// the value that the write has replaced, which makes the write a swap.
     fn condition_answer(&self, is_valid: bool, file: &FileFacts) -> Option<Answer> {
-        let (column, f) = (self.column, &self.cells().next()?.0.begin.f);
-        if self.is_on_queries || micro_name(f) != Some("w") {
+        let (first_op, _) = self.cells().next()?;
+        let (column, f) = (self.column, &first_op.begin.f);
+        let is_write = micro_name(f) == Some("w");
+        if self.is_on_queries || !is_write {
             return None;
         }
 
         let holds_values = column.all(|it| file.written.contains(it));
         if column.name.ends_with(".answer") {
-            let words = file.meanings.words_for(f).into_iter();
-            return holds_values.then(|| words.map(|it| Choice::operation(it, "swap")).collect());
+            let names_in_file = file.meanings.words_for(f).into_iter();
+            return holds_values.then(|| {
+                names_in_file
+                    .map(|it| Choice::operation(it, "swap"))
+                    .collect()
+            });
         }
         // Of two writes that expect the same version, one must fail, even if nobody reads them.
         let may_be_broken = is_valid && self.is_reused();
@@ -275,22 +341,30 @@ impl<'a> FieldProfile<'a> {
 
     /// Returns the answers that make the outcome unknown for the calls with one value of the field,
     /// or with any.
-    fn doubt_answers(&self, is_option: bool) -> Vec<Answer> {
+    fn unknown_outcome_answers(&self, is_parameter: bool) -> Vec<Answer> {
         let values = &self.column.values;
-        // A count on a write is a version or a limit, and does not say that the write was refused.
-        let is_count = self.column.all(|it| matches!(it, Value::Int(1..100)));
-        let is_limit = is_count || is_option && !self.is_switch();
-        let may_refuse = self.is_on_queries || !is_limit || !self.are_updates_writes();
+        // A small number on a write is a version or a limit, and so is a numeric parameter. Neither
+        // says that the write was refused. `is_switch` is true for a field with only yes and no.
+        let is_small_number = self.column.all(|it| matches!(it, Value::Int(1..100)));
+        let is_quantity = is_small_number || (is_parameter && !self.is_switch());
+        let is_quantity_of_writes = !self.is_on_queries && is_quantity && self.are_updates_writes();
+        let may_refuse = !is_quantity_of_writes;
+
+        // Try each value by itself, if there are few. The caller has already tried `fail` for a no.
         let has_many = values.len() > VALUES_MAX;
         let is_tried = |it: &&&Value| may_refuse && !has_many && !is_no(it);
         let each = values.iter().filter(is_tried).map(|it| it.to_text());
-        // Try `*`, any value, if there are too many values to try singly. Also try it if only reads
-        // have the field, and it has several values.
-        let tries_any = may_refuse && has_many || !self.is_on_updates && values.len() > 1;
+
+        // `*` stands for any value. It replaces many values. It also covers queries that ask for
+        // old states in several ways.
+        let varies_on_queries = !self.is_on_updates && values.len() > 1;
+        let tries_any = (may_refuse && has_many) || varies_on_queries;
         let all = each.chain(tries_any.then(|| "*".to_owned()));
         all.map(|it| self.outcome_answer(&it, Kind::Info)).collect()
     }
 
+    /// Returns the answer `--outcome NAME:VALUE=KIND`, which gives the calls with this value an
+    /// outcome.
     fn outcome_answer(&self, value: &str, kind: Kind) -> Answer {
         Choice::Outcome(format!("{}:{value}", self.column.name), kind).into()
     }
@@ -340,8 +414,8 @@ pub fn add_questions(pairs: &PairedRecords, parsed: &RecordSet, history: &mut Hi
     }
 }
 
-/// Returns the questions about options. Each takes its field out of `open`, with the meanings that
-/// are tried for it.
+/// Returns the questions about the fields with telling names. A field gets only one question, so
+/// each takes its field out of `open`, and adopts its answers.
 fn ask_about_options(
     options: &[OptionField],
     is_valid: bool,
@@ -363,8 +437,9 @@ fn ask_about_options(
     questions
 }
 
-/// Returns the fields that may say something about an operation. In Jepsen's terms, a key that
-/// comes only with the completion was not a condition of the call.
+/// Returns the ignored fields that may say something about an operation. In Jepsen's format, a
+/// field that comes only with the completion, such as `:retries`, was no condition of the call, and
+/// is left out.
 fn fields_in_question<'a>(ops: &[CompletedOp<'a>], is_jepsens: bool) -> Vec<Column<'a>> {
     let numbered = ops.iter().enumerate();
     let both_ends = numbered.clone();
@@ -396,35 +471,41 @@ fn key_fields<'a>(open: &[OpenField<'a>]) -> impl Iterator<Item = &'a str> {
 /// Builds the question for one verdict. Each answer gives one field a meaning, or makes several the
 /// key.
 fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> Question {
+    // A harmless field is declared as `none`. But if the file names no clients, the field that most
+    // likely holds them is declared as `client`.
     let client = history.may_be_clients.iter().flatten().next();
     let harmless = |name| match client.is_some_and(|it| it == name) {
         true => (name, "client"),
         false => (name, "none"),
     };
-    // An answer also says that all fields but `explained` are harmless.
-    let answer = |explained: &[&str], own: &Answer| {
+    // Completes an answer about the fields in `explained`, by declaring all other fields harmless.
+    let answer = |explained: &[&str], choices: &Answer| {
         let names = open.iter().map(|it| it.column.name);
         let mut others: Vec<_> = names
             .filter(|it| !explained.contains(it))
             .map(harmless)
             .collect();
-        // A field with a known name may be left over on some operations, and in use on others.
+        // A field with a known name, such as `amount`, may be ignored on reads but in use on
+        // deposits. `amount=none` would drop it everywhere, whereas `*=none` covers only the
+        // ignored fields.
         let is_in_use = others.iter().any(|(name, _)| Field::named(name).is_some());
         if is_in_use || others.len() > NAMED_MAX {
             others.retain(|(_, meaning)| *meaning != "none");
             others.push((ALL_FIELDS, "none"));
         }
-        fields_answer(others).and(own)
+        fields_answer(others).and(choices)
     };
 
+    // The first answer is the one that the import has assumed: all fields are harmless.
     let mut answers = vec![answer(&[], &Answer::default())];
     for field in open {
-        let own = field.answers.iter();
-        answers.extend(own.map(|it| answer(&[field.column.name], it)));
+        let of_field = field.answers.iter();
+        answers.extend(of_field.map(|it| answer(&[field.column.name], it)));
     }
     let keys: Vec<&str> = key_fields(open).collect();
     let all_keys = fields_answer(keys.iter().map(|it| (*it, "key")));
     answers.extend((keys.len() > 1).then(|| answer(&keys, &all_keys)));
+    // Put the answers with `info` last, because they excuse almost any violation.
     answers.sort_by_key(Answer::casts_doubt);
 
     let hint = match is_valid {
@@ -437,6 +518,7 @@ fn ask_about(open: &[OpenField], is_valid: bool, history: &History) -> Question 
         .map(|field| field.column.describe());
     let names = described.collect::<Vec<_>>().join(", ");
     let topic = format!("the meaning of {names} (none: it changes nothing; {hint})");
-    // The question matters only for this verdict. `false`: its answers cover all meanings.
-    Question::new(topic, answers).limited_to(is_valid, false)
+    // The answers count as complete, so the verdict stands if they all agree.
+    let is_open_ended = false;
+    Question::new(topic, answers).limited_to(is_valid, is_open_ended)
 }

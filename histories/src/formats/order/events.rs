@@ -1,14 +1,24 @@
-//! Orders a log that has one line for each start, and one for each end.
+//! Orders an imported log that has one line for each start of a call, and one for each end.
 //!
-//! The order of its lines is real if it has Jepsen's `:index`, if it has no times, or if its user says so.
-//! Any other log may have been buffered, joined or sorted, so its times decide.
+//! Such a log has two orders, that of its lines and that of its times, and they may disagree. The
+//! lines may have been buffered, joined or sorted, and the clocks may differ. `EventLog::arrange`
+//! takes the first case that applies:
 //!
-//! The user is asked for `--order` if the verdict depends on one of these:
+//! | case | order | question to the user |
+//! |---|---|---|
+//! | 1. the user has passed `--order file` | lines | |
+//! | 2. the log has Jepsen's `:index` | lines | if it seems to be several logs, joined and renumbered |
+//! | 3. some times are missing | lines | if it has several files, or the other times go back |
+//! | 4. the time of one client jumps back | lines | always, by the caller |
+//! | 5. any other log | times | if the order of the lines may be the real one |
 //!
-//! - Only the order of lines with equal times shows a violation.
-//! - Only the times show one, and the clients' lines are interleaved. Their clocks may differ.
-//! - The time of one client jumps back.
-//! - An `index` runs through logs that seem to be joined.
+//! `--order time` skips cases 2 and 4. A *question* has flags for its answers. `tribunal verify`
+//! tries them, and asks the user only if the verdict depends on the answer.
+//!
+//! In case 5, sorting is not enough if there is a *tie*: one client ends a call, and another begins
+//! one at the same time. Any sequence puts one of these events first, which the log does not prove.
+//! The parent module solves that for whole calls. So the events are paired into calls, and ordered
+//! there. This may split a client into several processes, so that its calls can overlap.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -22,7 +32,7 @@ use crate::{Choice, History, Kind, Question};
 const BY_LINES: Choice = Choice::Order(RealOrder::Lines);
 const BY_TIMES: Choice = Choice::Order(RealOrder::Times);
 
-/// The facts that decide the position of an event.
+/// An event, reduced to the facts that decide its position.
 #[derive(Clone, Copy)]
 pub(in crate::formats) struct Mark {
     pub time: u64,
@@ -44,6 +54,7 @@ impl Mark {
 /// The events of a log, in the order of its lines.
 pub(in crate::formats) struct EventLog<'a> {
     pub count: usize,
+    /// Returns the event at a position below `count`.
     pub mark_at: &'a dyn Fn(usize) -> Mark,
     /// True if some event of a client has no time.
     pub lacks_times: bool,
@@ -52,12 +63,14 @@ pub(in crate::formats) struct EventLog<'a> {
 /// The order that was chosen for the events of a log.
 #[derive(Default)]
 pub(in crate::formats) struct Arrangement {
-    /// The position in the file of each event. It is empty if the lines are in order.
+    /// `positions[i]` is the position in the file of the event that comes `i`-th. It is empty if
+    /// the lines stay in their order.
     pub positions: Vec<u32>,
-    /// The process of each event, if clients had to be split.
+    /// Set if the events were ordered as calls: the process of each event in the new order, and the
+    /// client of each process that was added.
     processes: Option<(Vec<u64>, SessionMap)>,
-    /// The first event that is earlier than the previous one of its client. Either the clock or the order of
-    /// the lines is wrong then, and only the user knows which.
+    /// The first event that is earlier than the previous one of its client. Either the clock or the
+    /// order of the lines is wrong then, and only the user knows which.
     pub step_back: Option<usize>,
 }
 
@@ -86,9 +99,8 @@ impl Arrangement {
 }
 
 impl EventLog<'_> {
-    /// Decides the order of the events, and adds questions if the log leaves it open. `evidence` is
-    /// what is known about the order apart from the times, such as the order that the user has
-    /// `declared` with `--order`.
+    /// Decides the order of the events, by the cases in the header. `evidence` is what is known
+    /// about the order apart from the times.
     pub(in crate::formats) fn arrange(
         &self,
         evidence: &Evidence,
@@ -104,7 +116,7 @@ impl EventLog<'_> {
             .marks()
             .filter(|it| it.client.is_some())
             .map(|it| it.time);
-        // Jepsen's index gives the order, unless logs seem to have been joined.
+        // Case 2: Jepsen's index counts the events as they happen.
         if evidence.is_indexed && !is_declared {
             if !self.lacks_times && !times.is_sorted() && self.count_joins() > 0 {
                 let topic = "whether `index` counts the events as they happened (file), or the lines of joined logs (time)";
@@ -112,21 +124,24 @@ impl EventLog<'_> {
             }
             return arrangement;
         }
-        // Without usable times, only the lines give an order.
+
+        // Case 3: without usable times, only the lines give an order.
         if self.lacks_times || times.clone().all(|time| time == 0) {
+            // If that order is not real, it may cause a false violation. There is no other order to
+            // try, so such a question is open-ended: the verdict stays unknown until the user
+            // confirms the lines.
+            let (is_valid, is_open_ended) = (false, true);
             if evidence.has_several_files {
                 let topic = "whether each file began after the one before: they have no times";
-                // This question and the next matter only for an invalid verdict (`false`), and may
-                // have answers that cannot be tried (`true`).
-                history.ask(Question::new(topic, [BY_LINES]).limited_to(false, true));
+                history.ask(Question::new(topic, [BY_LINES]).limited_to(is_valid, is_open_ended));
             } else if !times.filter(|time| *time > 0).is_sorted() {
                 let topic = "whether the order of the lines is real: some have no time, and other times go back";
-                history.ask(Question::new(topic, [BY_LINES]).limited_to(false, true));
+                history.ask(Question::new(topic, [BY_LINES]).limited_to(is_valid, is_open_ended));
             }
             return arrangement;
         }
 
-        // Otherwise the times decide.
+        // Case 4: a client's time jumps back.
         let is_sorted = times.is_sorted();
         let step_back = if is_sorted {
             None
@@ -137,6 +152,8 @@ impl EventLog<'_> {
             arrangement.step_back = step_back;
             return arrangement;
         }
+
+        // Case 5: the times decide.
         if !is_sorted {
             self.note_sorting(is_declared, history);
             arrangement.positions = (0..self.count as u32).collect();
@@ -145,29 +162,31 @@ impl EventLog<'_> {
                 .sort_unstable_by_key(|at| ((self.mark_at)(*at as usize).time, *at));
         }
 
-        // A *tie* is a start and another client's end with the same time. Without ties, sorting by
-        // time gives the only order. With ties, it gives one possible order.
-        let has_ties = step_back.is_some()
+        // Sorting is not enough if there are ties. Nor is it after a step back, where it may have
+        // mixed up a client's starts and ends. Nor is it if some clients' times have fewer digits
+        // than others, because 5 may then be later than 5.3.
+        let is_order_open = step_back.is_some()
             || self.has_ties(&arrangement.positions)
             || evidence.has_mixed_resolutions();
-        if !has_ties {
+        if !is_order_open {
             return arrangement;
         }
-        // If the caller accepts a guess, keep that order, and note in `open_order` that it is not
-        // proved.
+
+        // `verify` first asks for a guess (`Ties::Guessed`), and the sorted order is one. The flag
+        // tells it that a violation may be due to the guess. It then reads the file again, without
+        // guessing.
         if step_back.is_none() && evidence.ties() == Ties::Guessed {
             history.open_order.is_guessed = true;
         } else if let Some(arranged) = self.arrange_as_calls(evidence, history) {
-            // Events that form no calls are refused later, with their lines.
             arrangement = arranged;
         }
 
+        // Lines that are sorted by time may also have the real order within each tie.
         if is_sorted && !is_declared {
             let topic = "whether events with equal times happened in the order of their lines (file), \
                                  or may have had any order (time)";
             let question = Question::new(topic, [BY_LINES, BY_TIMES]);
-            // Store the question twice: with its answers as flags for reports, and in its typed
-            // form.
+            // `OpenOrder` offers each question in two forms: with its answers as text, and as data.
             history.open_order.doubt_about_lines = Some((&question).into());
             history.open_order.about_lines = Some(question);
         }
@@ -178,12 +197,15 @@ impl EventLog<'_> {
         (0..self.count).map(self.mark_at)
     }
 
+    /// Returns the position of the first event that is earlier than the previous one of its client.
     fn find_step_back(&self) -> Option<usize> {
         let mut latest = FxHashMap::default();
         self.marks()
             .position(|it| it.client.is_some() && latest.insert(it.client, it.time) > Some(it.time))
     }
 
+    /// Tells the user that the lines were sorted by time. Also asks whether their own order is the
+    /// real one, unless they are separate logs that were joined.
     fn note_sorting(&self, is_declared: bool, history: &mut History) {
         let joins = self.count_joins();
         if joins > 0 {
@@ -200,54 +222,62 @@ impl EventLog<'_> {
         if !is_declared {
             let topic = "whether the clients' clocks agree (time), or the order of the lines is real (file)";
             let mut question = Question::new(topic, [BY_TIMES, BY_LINES]);
-            if !self.may_be_written_at_once() {
-                question = question.limited_to(false, false);
+            // The order of buffered lines is arbitrary, so a violation in it says nothing against a
+            // valid verdict.
+            if self.has_buffered_lines() {
+                let (is_valid, is_open_ended) = (false, false);
+                question = question.limited_to(is_valid, is_open_ended);
             }
             history.ask(question);
         }
     }
 
-    /// Returns true if each line may have been written before its client next read the clock. Only
-    /// then can the lines show a violation that the times hide; otherwise they were buffered.
-    fn may_be_written_at_once(&self) -> bool {
-        let (mut latest, mut before_last_line) = (0, FxHashMap::default());
-        self.marks().filter(|it| it.client.is_some()).all(|it| {
+    /// Returns true if the times prove that some line was written late.
+    ///
+    /// Take the lines `b at 50`, `a at 20`, `a at 30`. The second follows the first, so it was
+    /// written at 50 or later. But `a` went on to its next event at 30, so it cannot have waited
+    /// for that line.
+    fn has_buffered_lines(&self) -> bool {
+        let mut latest = 0;
+        // For each client, the earliest time at which its previous line can have been written.
+        let mut written_at = FxHashMap::default();
+        self.marks().filter(|it| it.client.is_some()).any(|it| {
             latest = it.time.max(latest);
-            // The client's time must not be before any time that the file had at the client's
-            // previous line.
-            before_last_line.insert(it.client, latest) <= Some(it.time)
+            written_at.insert(it.client, latest) > Some(it.time)
         })
     }
 
-    /// Counts the places where a new log begins, by the client and the time of each event.
+    /// Counts the places where a new log begins, in a file that concatenates several logs of one
+    /// test.
     ///
-    /// A file from one clock has no such place, although published ones run back by up to a
-    /// millisecond here and there. Where logs were joined, every client appears in only one of
-    /// them, and the next log begins far before the end of the previous one.
+    /// Such a place has two signs. No client of the previous log appears again, and the time goes
+    /// far back. Small steps back may also occur within one log, because several threads read one
+    /// clock. Published logs have steps of up to a millisecond.
     fn count_joins(&self) -> usize {
         let events = self
             .marks()
             .filter_map(|it| Some((it.client?, RawTime::from(it.time))));
-        let mut last = FxHashMap::default();
+        let mut last_places = FxHashMap::default();
         for (place, (client, _)) in events.clone().enumerate() {
-            last.insert(client, place);
+            last_places.insert(client, place);
         }
 
-        // For the current log: the last position of any of its clients, and its first and last
-        // times.
-        let (mut until, mut begun, mut ended) = (0, RawTime::MAX, 0);
-        let mut joined = 0;
+        // The current log extends at least to `log_end`, the last place of any of its clients.
+        let mut log_end = 0;
+        let (mut earliest, mut latest) = (RawTime::MAX, 0);
+        let mut joins = 0;
         for (place, (client, time)) in events.enumerate() {
-            let back = ended - time;
-            // A smaller step back comes from several threads that read one clock.
-            if place > until && back > 0 && back >= (ended - begun) / 2 {
-                joined += 1;
-                (begun, ended) = (RawTime::MAX, 0);
+            let back = latest - time;
+            // Logs of one test cover about the same times. So the next one begins near the start of
+            // the current one: accept any time in its first half.
+            if place > log_end && back > 0 && back >= (latest - earliest) / 2 {
+                joins += 1;
+                (earliest, latest) = (RawTime::MAX, 0);
             }
-            (begun, ended) = (begun.min(time), ended.max(time));
-            until = until.max(last.get(&client).copied().unwrap_or(0));
+            (earliest, latest) = (earliest.min(time), latest.max(time));
+            log_end = log_end.max(last_places.get(&client).copied().unwrap_or(0));
         }
-        joined
+        joins
     }
 
     fn has_ties(&self, positions: &[u32]) -> bool {
@@ -259,10 +289,11 @@ impl EventLog<'_> {
         })
     }
 
-    /// Pairs the events into calls, and orders those like whole operations. Returns `None` if they
-    /// do not pair.
+    /// Pairs the events into calls, and lets the parent module order those. Returns `None` if the
+    /// events do not pair. The history is then refused later, with the offending line.
     fn arrange_as_calls(&self, evidence: &Evidence, history: &mut History) -> Option<Arrangement> {
         let (mut calls, ends) = self.pair_up()?;
+        // Warn if the clock is so coarse that it orders few calls.
         note_coarseness(&mut calls, history);
         let sessions = order_calls(&mut calls, evidence, history);
 
@@ -275,6 +306,7 @@ impl EventLog<'_> {
             };
             events.push((call.time_of(kind), position, call.process()));
         }
+        // Merge in the events of the nemesis. Their process is never used, so 0 stands in for it.
         let faults = self.marks().zip(0..).filter(|(it, _)| it.client.is_none());
         events.extend(faults.map(|(it, position)| (it.time, position, 0)));
         events.sort_by_key(|(time, ..)| *time);
@@ -309,8 +341,7 @@ impl EventLog<'_> {
                     end: None,
                     client,
                     outcome: Kind::Info,
-                    // `order_calls` sets these two fields for calls that begin in the tick in which
-                    // the previous call has ended.
+                    // `order_calls` fills in these two fields.
                     takes_turn: false,
                     turn_rank: 0,
                     place,
@@ -329,11 +360,11 @@ impl EventLog<'_> {
     }
 }
 
-/// Finds a start that follows the end of another client in the same tick.
+/// Finds a tie: a start that follows another client's end, and has the same time.
 #[derive(Default)]
 pub(crate) struct TieFinder {
     time: u64,
-    /// The first client with an end in this tick.
+    /// The first client with an end at this time.
     ended: Option<u64>,
     have_others_ended: bool,
 }
@@ -359,6 +390,7 @@ impl TieFinder {
 }
 
 /// Sorts records by time if the order of their lines does not even pair each start with its end.
+/// The record of an event keeps its time in `begin`, even if it is an end.
 pub(in crate::formats) fn sort_mixed_lines(records: &mut [OpRecord]) -> ParseResult<()> {
     let log = EventLog {
         count: records.len(),

@@ -1,8 +1,16 @@
-//! Splits clients into processes. A process has one call open at a time, and none after an unknown
-//! outcome, since that call may take effect at any later time.
+//! Gives the calls of an imported log their processes. The checkers expect Jepsen's rule: a process
+//! has one call open at a time, and none after an unknown outcome.
 //!
-//! A *client* is a name in the file. A *session* is its calls up to an unknown outcome. A session
-//! needs several processes if its calls may overlap.
+//! A *client* is a name in the log, and need not obey that rule. Its first process has the client's
+//! own number. It gets a further process in two cases:
+//!
+//! - It goes on after an unknown outcome. This begins a new *session*.
+//! - Two calls of one session may overlap. Threads may share the name, or the calls have equal
+//!   times and the parent module has left their order open.
+//!
+//! There are two entry points. `assign` takes whole calls with their times, and handles both cases.
+//! `Sessions::process_of` takes single events that are in their final order, so only the first case
+//! arises. Both produce a `SessionMap`, from which reports get the client of each added process.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -15,8 +23,8 @@ use crate::{History, Kind};
 /// The client of each process that does not have its client's number.
 pub(in crate::formats) type SessionMap = BTreeMap<u64, u64>;
 
-/// The processes of one session of a client. It has several if its calls may overlap.
-struct Session {
+/// The processes of one session.
+struct ProcessPool {
     /// The session's first process.
     first: u64,
     /// The end of the session's latest call, and that call's process.
@@ -25,13 +33,18 @@ struct Session {
     others: BinaryHeap<Reverse<(u64, u64)>>,
 }
 
-impl Session {
-    /// Takes a process that is idle when the call begins.
+impl ProcessPool {
+    /// Takes a process that is idle when the call begins, preferably that of the latest call.
+    /// Returns `None` if all are busy.
+    ///
+    /// In either case, the caller must then overwrite `latest` with this call. So if the latest
+    /// process is not taken, it moves to `others` here.
     fn take_idle(&mut self, call: &CallSpan) -> Option<u64> {
         let (end, process) = self.latest;
         // With `takes_turn`, the call is known to follow the previous one, although their times are
         // equal.
-        if end < call.begin || end == call.begin && call.takes_turn {
+        let follows_at_same_time = end == call.begin && call.takes_turn;
+        if end < call.begin || follows_at_same_time {
             return Some(process);
         }
 
@@ -48,33 +61,37 @@ impl Session {
 /// Replaces the client of each call with its process. The calls are sorted by their starts.
 pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMap {
     let mut numbers = Sessions::new(calls.iter().filter_map(|call| call.client));
-    // A client's session is `None` after an unknown outcome.
-    let mut sessions: FxHashMap<u64, Option<Session>> = FxHashMap::default();
+    // The pool of each client's current session. It is `None` after an unknown outcome.
+    let mut pools: FxHashMap<u64, Option<ProcessPool>> = FxHashMap::default();
     let mut resumed = 0;
 
     for call in calls.iter_mut() {
         let Some(client) = call.client else { continue };
-        let process = match sessions.get_mut(&client) {
+        let process = match pools.get_mut(&client) {
+            // The client's first call.
             None => client,
+            // The first call of a new session.
             Some(None) => {
                 resumed += 1;
                 numbers.add_process(client)
             }
-            Some(Some(session)) => session.take_idle(call).unwrap_or_else(|| {
+            Some(Some(pool)) => pool.take_idle(call).unwrap_or_else(|| {
                 let process = numbers.add_process(client);
-                history.sessions.insert(process, session.first);
+                // Checkers that care about sessions need to know that these processes belong
+                // together.
+                history.sessions.insert(process, pool.first);
                 process
             }),
         };
         call.client = Some(process);
 
         let latest = (call.end.unwrap_or(call.begin), process);
-        match sessions.entry(client).or_default() {
+        match pools.entry(client).or_default() {
             // The call has an unknown outcome, or no end.
-            session if call.is_open() => *session = None,
-            Some(session) => session.latest = latest,
-            session => {
-                *session = Some(Session {
+            pool if call.is_open() => *pool = None,
+            Some(pool) => pool.latest = latest,
+            pool => {
+                *pool = Some(ProcessPool {
                     first: process,
                     latest,
                     others: BinaryHeap::new(),
@@ -85,7 +102,7 @@ pub(super) fn assign(calls: &mut [CallSpan], history: &mut History) -> SessionMa
 
     history.notes.extend(sessions_note(resumed));
     assign_unnamed(calls);
-    numbers.later
+    numbers.added
 }
 
 /// Gives each call without a client the lowest process that is idle.
@@ -114,14 +131,14 @@ fn sessions_note(count: usize) -> Option<String> {
     })
 }
 
-/// Numbers the processes of clients. A client that continues after an operation of unknown outcome
-/// begins a new session, because the operation may still take effect.
+/// Hands out the numbers of added processes, which are above those of all clients. For
+/// `process_of`, it also tracks each client's current session.
 pub(in crate::formats) struct Sessions {
     next: u64,
     /// By client, its current process, and whether its next invocation needs a new one.
     current: FxHashMap<u64, (u64, bool)>,
     /// The client of each process that was added.
-    later: SessionMap,
+    added: SessionMap,
 }
 
 impl Sessions {
@@ -129,7 +146,7 @@ impl Sessions {
         Sessions {
             next: clients.max().map_or(0, |most| most.saturating_add(1)),
             current: FxHashMap::default(),
-            later: SessionMap::new(),
+            added: SessionMap::new(),
         }
     }
 
@@ -149,12 +166,12 @@ impl Sessions {
     fn add_process(&mut self, client: u64) -> u64 {
         let process = self.next;
         self.next = self.next.saturating_add(1);
-        self.later.insert(process, client);
+        self.added.insert(process, client);
         process
     }
 
     pub(in crate::formats) fn finish(self, history: &mut History) -> SessionMap {
-        history.notes.extend(sessions_note(self.later.len()));
-        self.later
+        history.notes.extend(sessions_note(self.added.len()));
+        self.added
     }
 }

@@ -1,9 +1,17 @@
-//! Removes order that a log does not prove from a history that has been read already.
+//! Helps `tribunal verify` to confirm a violation in a long log, without reading the log again.
 //!
-//! The import may guess the order of calls with equal times. A violation in such a history may be
-//! due to the guess. A short log is then read again, but for a long log, a part of its history is
-//! reordered here. Likewise, a violation may be due to a line that was collected twice, so such
-//! calls can be made optional.
+//! The import makes two assumptions that can cause a false violation. For a short log, `verify`
+//! simply reads the file again without them. For a long one, it takes the calls on the broken keys,
+//! removes the assumptions here, and checks that small history.
+//!
+//! **The order of calls with equal times is guessed.** Suppose that the processes `a` and `b` each
+//! end a call at time 5, and begin their next at time 5. A sequence of events must put one process
+//! first. So it claims that this process's old call precedes the other's new call, which the log
+//! does not prove. `in_proved_order` moves both new calls to new processes, so that all four calls
+//! overlap.
+//!
+//! **A line that repeats another counts as a second call.** It may instead have been collected
+//! twice. `with_optional_repeats` allows both.
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -13,9 +21,12 @@ use crate::objects::is_query;
 use crate::{Choice, Event, History, HistoryError, Kind, Outcome, Process};
 
 impl History {
-    /// Returns the same calls as [`Ties::Proved`] orders them, if each process is known to be a
-    /// session. Calls with equal times then overlap. The `favoured` process keeps its order in
-    /// every tick, which is still certain, and may be needed to show the violation.
+    /// Returns the same calls, with only the order that their times prove ([`Ties::Proved`]). Each
+    /// process must be known to make one call at a time, and not to be several threads with one
+    /// name.
+    ///
+    /// The `favoured` process always keeps the order of its own calls, which a violation may depend
+    /// on. One process can do so without ordering anything else. A second would need a guess again.
     ///
     /// # Errors
     ///
@@ -33,29 +44,36 @@ impl History {
                 end: end.map(|it| it.time),
                 client: number_of(begin),
                 outcome: end.map_or(Kind::Info, |it| it.kind),
-                // `order_calls` sets these two fields for calls that begin in the tick in which the
-                // previous call has ended.
+                // `order_calls` fills in these two fields.
                 takes_turn: false,
                 turn_rank: 0,
                 place,
             }
         }));
 
-        // This may be only a part of the history, without the processes above `last`. Forget their
-        // sessions, because new processes may reuse their numbers.
+        // `order_calls` numbers its new processes from `last + 1`. This history may be an excerpt,
+        // so the whole log may have used those numbers already. Drop their entries in `sessions`,
+        // which says from which process each was split.
         let last = calls.iter().filter_map(|it| it.client).max();
         self.sessions.retain(|process, _| Some(*process) <= last);
+
         let evidence = Evidence {
             ties: Some(Ties::Proved),
             favoured_client: favoured,
             ..Evidence::default()
         };
-        // A process may be split. Each `added` process gets the name of `own`, from which it came.
-        for (added, own) in order_calls(&mut calls, &evidence, &mut self) {
-            let name = self.clients.get(&own).cloned().unwrap_or(own.to_string());
+        let added_processes = order_calls(&mut calls, &evidence, &mut self);
+        // In reports, a new process has the name of the one from which it was split.
+        for (added, original) in added_processes {
+            let name = self
+                .clients
+                .get(&original)
+                .cloned()
+                .unwrap_or(original.to_string());
             self.clients.insert(added, name);
         }
 
+        // Rebuild the events in the new order, and merge in those of the nemesis.
         for (place, kind) in order_events(&calls) {
             let call = &calls[place as usize];
             let pair = pairs[call.place as usize];
@@ -107,7 +125,9 @@ impl History {
                 continue;
             }
 
-            // An update that never ends may take effect or not. It needs a process of its own.
+            // This call repeats an earlier one. Drop it if it has no effect. Otherwise drop only
+            // its completion: an update that never ends may take effect or not. It then needs a
+            // process of its own.
             removed.extend(call.completed);
             if has_no_effect {
                 removed.insert(call.invoked);
@@ -128,12 +148,13 @@ impl History {
         Some(rest)
     }
 
-    /// Withdraws the question about repeated lines, once it is known that no answer changes the
-    /// verdict.
+    /// Withdraws the question whether a repeated line is a second call. The import has added it to
+    /// the history for the user. Call this once it is known that no answer changes the verdict.
     pub fn settle_repeated_lines(&mut self) {
+        // Questions have no ids. This one is recognised by its first answer, `--repeated-lines
+        // keep`.
         let keep = Choice::DropsRepeats(false);
-        // `asked` has the questions in their typed form, and `questions` with their answers as
-        // flags.
+        // The history keeps each question twice: with its answers as data, and as text.
         self.asked
             .retain(|it| it.answers.first() != Some(&keep.clone().into()));
         self.questions

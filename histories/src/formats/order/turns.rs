@@ -1,10 +1,30 @@
-//! Finds and orders *turns*. In a turn, a client ends one call and begins the next in the same tick
-//! of the clock, so only the session orders the two calls. A tick is *tied* if several clients take
-//! a turn in it.
+//! Orders the calls of one client where their times in an imported log do not.
 //!
-//! A file may record only one time of each call, and a rounded duration. The other time is then
-//! *computed*, and moved outwards by the *slack* to allow for the rounding. `Slack::OfBegins` means
-//! that the starts are computed, and `Slack::OfEnds` the ends.
+//! A recorded time stands for a whole *tick* of the clock. In a *turn*, a client ends one call and
+//! begins its next in the same tick. The times then prove no order. The calls are still ordered if
+//! the client makes one call at a time, but not if several threads share its name.
+//!
+//! A tick is *tied* if several clients take a turn in it:
+//!
+//! ```text
+//! a:  a1 from 1 to 5, then a2 from 5 to 9
+//! b:  b1 from 2 to 5, then b2 from 5 to 8
+//! ```
+//!
+//! A sequence of events that keeps both turns must put one first. If that is a's, a1 also precedes
+//! b2, which may be false. So the parent module either drops such turns, or guesses their order:
+//!
+//! 1. `Turns::find` lists the turns.
+//! 2. `apply` marks the turns to keep. The second call of a kept turn stays on the process of the
+//!    first, and so follows it. Any other moves to another process, where the two calls overlap.
+//! 3. If all turns are kept, each gets a `turn_rank`, by which the turns of its tick are sorted.
+//!    `follow_lines` makes the most likely guess. `interleave` makes any one of the `count_guesses`
+//!    possible guesses, so that `tribunal verify` can try them all.
+//!
+//! A log may record only one time of each call, and a rounded duration. The other time is then
+//! *computed*, and moved outwards by up to the *slack* to allow for the rounding. `Slack::OfBegins`
+//! means that the starts are computed, and `Slack::OfEnds` the ends. Two calls that overlap by no
+//! more than the slack form a turn too.
 
 use std::collections::BTreeSet;
 
@@ -13,8 +33,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::Slack;
 use crate::formats::calls::CallSpan;
 
-/// The number of calls longer than a tick after which threads that share a name would have been
-/// seen to overlap.
+/// Threads that share a name give themselves away by overlapping calls, but only calls longer than
+/// a tick can show that. After this many such calls without an overlap, threads are ruled out.
 const CALLS_WITHOUT_OVERLAP: usize = 100;
 
 #[derive(Default)]
@@ -23,8 +43,8 @@ pub(super) struct Turns {
     turns: Vec<Turn>,
     /// True if a client had two calls open at once.
     pub(super) has_overlaps: bool,
-    /// True if some calls are shorter than a tick, or overlap by no more than rounding explains,
-    /// and too few are longer.
+    /// True if the turns may really be overlaps of threads, which the log is too coarse and too
+    /// short to show.
     may_hide_overlaps: bool,
 }
 
@@ -32,7 +52,7 @@ pub(super) struct Turns {
 struct Turn {
     time: u64,
     client: u64,
-    /// The positions of the two calls.
+    /// The positions of the call that ends, and of the one that begins.
     ended: u32,
     begun: u32,
 }
@@ -45,16 +65,19 @@ impl Slack {
         }
     }
 
-    /// Returns true if a call may have taken no time at all.
-    pub(in crate::formats) fn hides(self, call: &CallSpan) -> bool {
-        is_short(call, self)
+    /// Returns true if a call may have taken no time at all, because it is no longer than the
+    /// slack.
+    pub(in crate::formats) fn may_be_instant(self, call: &CallSpan) -> bool {
+        call.end
+            .is_some_and(|end| end.saturating_sub(call.begin) <= self.width())
     }
 
-    /// Returns the times that show the order of a session, as a key for sorting. A computed time
-    /// shows nothing, so 0 takes its place.
+    /// Returns the times that show the order of a client's calls, as a key for sorting. A computed
+    /// time shows nothing, so 0 takes its place.
     fn recorded_times(self, call: &CallSpan) -> (u64, u64) {
         match self {
-            // A client may have given up at once, and begun its next call in the same tick.
+            // A call without an end counts as instant, because its client may have given up at
+            // once.
             Slack::None => (call.begin, call.end.unwrap_or(call.begin)),
             Slack::OfBegins(_) => (call.end.unwrap_or(call.begin), 0),
             Slack::OfEnds(_) => (call.begin, 0),
@@ -69,10 +92,12 @@ impl Turns {
 
         let mut found = Turns::default();
         let mut last_calls = FxHashMap::default();
+        // The clients whose calls overlap, so that they must be several threads.
         let mut shared_names = FxHashSet::default();
+        // The clients with two calls that have equal times, so that only their lines order them.
         let mut ordered_by_lines = FxHashSet::default();
         let mut are_lines_mixed = false;
-        let mut visible_calls = 0;
+        let mut long_calls = 0;
         for (call, begun) in calls.iter().zip(0..) {
             let Some(client) = call.client else { continue };
             let Some(ended) = last_calls.insert(client, begun) else {
@@ -80,41 +105,47 @@ impl Turns {
             };
             let last = &calls[ended as usize];
             are_lines_mixed |= last.place > call.place;
-            visible_calls += usize::from(!is_short(call, slack));
+            long_calls += usize::from(!slack.may_be_instant(call));
+            // Go on only if the previous call reaches this one.
             let Some(end) = last.end.filter(|end| *end >= call.begin) else {
                 continue;
             };
 
             // An overlap beyond the slack is real, so several threads share this name.
-            if end - call.begin > slack.width() {
+            let overlap = end - call.begin;
+            if overlap > slack.width() {
                 shared_names.insert(client);
-            } else if !last.is_open() || matches!(slack, Slack::OfBegins(_)) {
-                // After an unknown outcome, the next call need not follow. But a computed start may
-                // have been moved before that of the previous call, so a turn is kept to restore
-                // their order.
-                if slack.recorded_times(last) == slack.recorded_times(call) {
-                    ordered_by_lines.insert(client);
-                }
-                // Threads may go unnoticed if a call is very short, or if the overlap is more than
-                // rounding to the nearest unit explains.
-                found.may_hide_overlaps |= is_short(last, slack)
-                    || is_short(call, slack)
-                    || end - call.begin > slack.width() / 2;
-                let time = match slack {
-                    Slack::OfBegins(_) => end,
-                    Slack::None | Slack::OfEnds(_) => call.begin,
-                };
-                found.turns.push(Turn {
-                    time,
-                    client,
-                    ended,
-                    begun,
-                });
+                continue;
             }
+
+            // A call with an unknown outcome may take effect after the next one, so it normally
+            // needs no turn. Computed starts are the exception. The next call's start may have been
+            // moved before that of the previous call, and only a turn puts it back.
+            let are_starts_computed = matches!(slack, Slack::OfBegins(_));
+            if last.is_open() && !are_starts_computed {
+                continue;
+            }
+
+            if slack.recorded_times(last) == slack.recorded_times(call) {
+                ordered_by_lines.insert(client);
+            }
+            // An instant call cannot show an overlap. And the slack is generous: it is twice the
+            // rounding of a duration. So an overlap of more than half of it may be real too.
+            found.may_hide_overlaps |= slack.may_be_instant(last)
+                || slack.may_be_instant(call)
+                || overlap > slack.width() / 2;
+            // The turn takes place at the time that was recorded, and not at the computed one.
+            let time = if are_starts_computed { end } else { call.begin };
+            found.turns.push(Turn {
+                time,
+                client,
+                ended,
+                begun,
+            });
         }
 
         found.has_overlaps = !shared_names.is_empty();
-        found.may_hide_overlaps &= visible_calls < CALLS_WITHOUT_OVERLAP;
+        found.may_hide_overlaps &= long_calls < CALLS_WITHOUT_OVERLAP;
         found.turns.retain(|it| !shared_names.contains(&it.client));
         // If the lines are out of order, they cannot order calls with equal times.
         if are_lines_mixed {
@@ -140,27 +171,28 @@ impl Turns {
         Vec::from_iter(clients)
     }
 
-    /// Puts the calls of each turn in order. In a tied tick, does so only for the clients that
+    /// Keeps the turns of all untied ticks. In a tied tick, keeps only those of the clients that
     /// `wins_tie` accepts.
     pub(super) fn apply(&self, calls: &mut [CallSpan], wins_tie: impl Fn(u64) -> bool) {
         for tick in self.ticks() {
             for turn in tick {
-                // Within a session the calls cannot overlap, so remove the slack.
+                // The client made one call at a time, so remove the slack: the two calls meet at
+                // the turn.
                 let ended = &mut calls[turn.ended as usize];
                 ended.end = Some(turn.time.max(ended.begin));
 
                 let begun = &mut calls[turn.begun as usize];
                 begun.begin = turn.time;
-                // `takes_turn` keeps the call on the process of the previous call, and so after it.
                 begun.takes_turn = !is_tied(tick) || wins_tie(turn.client);
             }
         }
     }
 
-    /// Ranks the turns of each tick by their lines. A client writes its line between its calls, so if all
-    /// share one file, a correct system has an order that fits this guess.
+    /// Ranks the turns of each tick by their lines. A client writes its line between its calls, so
+    /// if all share one file, a correct system has an order that fits this guess.
     pub(super) fn follow_lines(&self, calls: &mut [CallSpan]) {
-        // If the lines are sorted by their starts, each was written when its call began.
+        // If the lines are sorted by their starts, each was written when its call began. Otherwise
+        // it was written when its call ended.
         let are_written_at_starts = {
             let mut ticks = calls.chunk_by(|one, other| one.begin == other.begin);
             let mut latest = None;
@@ -182,7 +214,7 @@ impl Turns {
             for (rank, (_, begun)) in lines.into_iter().enumerate() {
                 calls[begun as usize].turn_rank = rank.try_into().unwrap_or(u16::MAX);
             }
-            // The calls of a session stay in their order, wherever their lines are.
+            // Several turns of one client stay in their order, wherever their lines are.
             for both in tick.windows(2).filter(|it| it[0].client == it[1].client) {
                 let earlier = calls[both[0].begun as usize].turn_rank;
                 let later = &mut calls[both[1].begun as usize].turn_rank;
@@ -192,6 +224,7 @@ impl Turns {
     }
 
     /// Returns an upper bound on the number of ways to interleave the turns of different clients.
+    /// In each tick, any of its clients may come next, except for the last turn.
     pub(super) fn count_guesses(&self) -> usize {
         let ways = self.ticks().map(|tick| {
             by_client(tick)
@@ -202,7 +235,8 @@ impl Turns {
     }
 
     /// Ranks the turns by the interleaving with this number. Each digit of the number says whose
-    /// turn is next.
+    /// turn is next. The base of a digit is the number of clients that are still waiting in the
+    /// tick.
     pub(super) fn interleave(&self, calls: &mut [CallSpan], mut number: usize) {
         for tick in self.ticks().filter(|tick| is_tied(tick)) {
             let mut waiting = Vec::from_iter(by_client(tick));
@@ -229,9 +263,4 @@ fn by_client(tick: &[Turn]) -> impl Iterator<Item = &[Turn]> {
 
 fn is_tied(tick: &[Turn]) -> bool {
     tick[0].client != tick[tick.len() - 1].client
-}
-
-fn is_short(call: &CallSpan, slack: Slack) -> bool {
-    call.end
-        .is_some_and(|end| end.saturating_sub(call.begin) <= slack.width())
 }

@@ -1,16 +1,28 @@
-//! Extracts an operation's response (here called its *answer*) from whatever the file records: a
-//! plain value, a status word, an HTTP code, or an object around the value.
+//! Turns the response that an imported log records (here called the *answer*) into the value that
+//! the checkers expect. A log may record a plain value, a status word, an HTTP code, or an object
+//! around the value:
 //!
-//! The parent module first lets an [`AnswerStyle`] observe the records, which yields the file's
-//! rules. It then passes each operation, as a `PendingAnswer`, to `resolve_answer`. There,
-//! `is_whole` means that the response has a field of its own, and `is_certain` that the operation
-//! ended with Jepsen's `:ok`.
+//! | call | recorded response | outcome | value for the checkers |
+//! |---|---|---|---|
+//! | read | `{"ok":true,"value":7}` | ok | 7 |
+//! | read | `"not found"` | ok | nil |
+//! | write 7 | `"OK"` or `200` | ok | 7, because an update's completion repeats its argument |
+//! | write 7 | `"timeout"` or `503` | info | |
+//! | cas | `false`, `0` or `"no"` | ok | `false`: it found another value |
 //!
-//! An object such as `{"ok":true,"value":1}` is unwrapped, unless clients write objects too. Its
-//! field `found` counts only for reads, `contains` and deletes, and `swapped` only for a cas. A cas
-//! that found another value may return `false`, `0` or `no`. It may also return `null`, if other
-//! responses in the file say yes and none says no. A read may return a version next to its value,
-//! and that version is not checked.
+//! One response alone is often ambiguous: `"timeout"` is a value if some client wrote it. So the
+//! parent module first lets an [`AnswerStyle`] observe the records, which yields the file's rules.
+//! It then passes each call, as a `PendingAnswer`, to `resolve_answer`.
+//!
+//! `words: Vocabulary` gives each status word a `Meaning`:
+//!
+//! | meaning | example |
+//! |---|---|
+//! | `Outcome` | `OK`, `timeout` |
+//! | `Wrong`, a vague failure | `false`, `error` |
+//! | `Absent` | `not found` |
+//! | `Nothing` | `null`, an empty text |
+//! | `Unknown` | any word that it does not know |
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
@@ -41,17 +53,24 @@ pub struct AnswerRules {
     /// True if an earlier decision needs revising. A long file is read in batches, and the latest
     /// records may change the meaning of a response in an earlier batch.
     has_revision: bool,
-    /// True if clients wrote objects. `writes_others` is true if they wrote other values.
+    /// True if clients wrote objects. An object in a response is then a value, and is not
+    /// unwrapped.
     writes_objects: bool,
+    /// True if clients wrote other values than objects.
     writes_others: bool,
     /// True if the responses of a cas have numbers other than 0 and 1.
     has_cas_numbers: bool,
-    /// `Some` if all numbers that writes returned look like HTTP codes. It holds true if one of
-    /// them means success. If none does, they may be revisions that only look like codes.
+    /// The numbers that writes returned:
+    ///
+    /// - `None`: there are none, or some are no HTTP codes.
+    /// - `Some(true)`: all are HTTP codes, and one means success.
+    /// - `Some(false)`: all look like HTTP codes, but none means success. They may be revisions.
     speaks_http: Option<bool>,
     /// True if some read returned a number that is not an HTTP code. A read's number that looks
     /// like a code, such as 404, is then a value too.
     reads_answer_values: bool,
+    /// The meaning of the responses of additions and removals. For example, an increment may return
+    /// the new value, or only acknowledge.
     pub(super) numbers: NumberMeanings,
     /// True if messages are polled with their offsets.
     has_offsets: bool,
@@ -62,13 +81,16 @@ pub struct AnswerRules {
 pub struct AnswerStyle {
     pub(super) rules: AnswerRules,
     /// The written texts that could be mistaken for a status.
-    texts: HashSet<String>,
+    written_texts: HashSet<String>,
     /// The responses that were taken for an outcome, because no client had written them.
-    outcomes: HashSet<String>,
+    status_texts: HashSet<String>,
+    /// The observations from which `rules.numbers` is inferred.
     number_answers: NumberAnswers,
-    /// Whether some cas has returned no, and whether some has returned yes. A cas without a
-    /// response is interpreted by these two. `has_silent_cas` is true if there was such a cas.
-    cas_answers: [bool; 2],
+    /// True if some cas has returned no.
+    has_cas_no: bool,
+    /// True if some cas has returned yes.
+    has_cas_yes: bool,
+    /// True if some cas had no response, and was interpreted by the two fields above.
     has_silent_cas: bool,
     /// True if a write returned a number that is not an HTTP code.
     has_other_codes: bool,
@@ -107,8 +129,8 @@ fn may_be_status(text: &str) -> bool {
             || !text.bytes().any(|byte| byte.is_ascii_digit()))
 }
 
-/// Returns true if a value may carry an outcome. A text in an update's completion only repeats its
-/// argument, so a text counts only if `is_answer`.
+/// Returns true if a value may carry an outcome. A text counts only if `is_answer`, which says that
+/// it is a real response, and not a repeated argument.
 fn may_hold_status(value: &Value, is_answer: bool) -> bool {
     match value {
         Value::Text(text) => is_answer && may_be_status(text),
@@ -123,7 +145,7 @@ fn has_unused_value(record: &OpRecord) -> bool {
         && (is_query(&record.f) || canonical_name(&["delete"], &record.f).is_some())
 }
 
-fn in_small_letters(f: &str) -> Cow<'_, str> {
+fn in_lower_case(f: &str) -> Cow<'_, str> {
     if f.bytes().any(|byte| byte.is_ascii_uppercase()) {
         return Cow::Owned(f.to_ascii_lowercase());
     }
@@ -145,6 +167,7 @@ fn may_be_refused(f: &str) -> bool {
     )
 }
 
+/// Returns true for an increment or a decrement.
 pub fn is_count(f: &str) -> bool {
     canonical_name(&["increment", "decrement"], f).is_some()
 }
@@ -159,6 +182,7 @@ fn is_word(text: &str) -> bool {
     text.len() > 1 && text.bytes().all(is_part)
 }
 
+/// Returns true for a list of `[offset, message]`.
 fn are_offsets(value: &Value) -> bool {
     let is_one = |one: &Value| matches!(one.as_list(), Some([Value::Int(_), _]));
     matches!(value, Value::List(all) if !all.is_empty() && all.iter().all(is_one))
@@ -180,6 +204,7 @@ fn parse_bool(answer: &Value) -> Option<bool> {
 }
 
 impl PendingAnswer {
+    /// Returns an error that asks the user which outcome this response means.
     fn ask_meaning<T>(&self, f: &str, answer: &Value) -> ParseResult<T> {
         ambiguity::ask_outcome(self.place, &format!("a {f} returned"), &answer.to_text())
     }
@@ -214,8 +239,11 @@ impl AnswerStyle {
         if is_cas(f) {
             match parse_bool(answer) {
                 Some(truth) => {
-                    let was_seen =
-                        std::mem::replace(&mut self.cas_answers[usize::from(truth)], true);
+                    let is_seen = match truth {
+                        true => &mut self.has_cas_yes,
+                        false => &mut self.has_cas_no,
+                    };
+                    let was_seen = std::mem::replace(is_seen, true);
                     self.rules.has_revision |= self.has_silent_cas && !was_seen;
                 }
                 None => self.rules.has_cas_numbers |= matches!(answer, Value::Int(_)),
@@ -225,15 +253,16 @@ impl AnswerStyle {
             self.rules.reads_answer_values |= !is_http(number) && is_query(f);
         }
         if let Value::Int(number) = *answer
-            && is_write(&in_small_letters(f))
+            && is_write(&in_lower_case(f))
         {
             self.has_other_codes |= !is_http(number);
             self.rules.speaks_http = Some(self.rules.speaks_http == Some(true) || number < 300);
         }
     }
 
-    /// Records the fields of a response that are not checked, except for harmless ones.
-    fn ignore(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
+    /// Records the fields of a response that are not checked, so that the report can list them.
+    /// Skips those that only give a client, a node, a time or an index.
+    fn note_ignored_fields(&mut self, fields: impl IntoIterator<Item = (String, Value)>) {
         for (name, value) in fields {
             if !Field::named(&name).is_some_and(|it| it.is_inert() || it == Field::Index) {
                 self.ignored.push((format!("answer.{name}"), value));
@@ -255,8 +284,8 @@ impl AnswerStyle {
         if let Value::Text(text) = value
             && may_be_status(text)
         {
-            self.rules.has_revision |= self.outcomes.contains(text);
-            self.texts.insert(text.clone());
+            self.rules.has_revision |= self.status_texts.contains(text);
+            self.written_texts.insert(text.clone());
         }
     }
 
@@ -272,7 +301,8 @@ impl AnswerStyle {
             return Some(Restated::cas(answer.clone(), Value::Null));
         }
 
-        // To a specification, a swap that returns nil has an unknown result.
+        // To a specification, a swap that returns nil has an unknown result. If the user says that
+        // it found no value, it is a cas from nil.
         if it.f == "swap" && *answer == Value::Null {
             let meaning = words.meanings.field(SWAP_ANSWER);
             self.has_unclear_swap |= meaning.is_none();
@@ -280,6 +310,7 @@ impl AnswerStyle {
             return Some(Restated::cas(Value::Null, new));
         }
 
+        // An addition that returns the new value is an `add-and-get`.
         let (Some(Value::Int(by)), Value::Int(_)) = (&it.argument, answer) else {
             return None;
         };
@@ -291,21 +322,24 @@ impl AnswerStyle {
         })
     }
 
-    /// Returns the questions about responses that say the same every time, or nothing.
+    /// Returns the questions about two unclear kinds of response: deletes that always return no,
+    /// and swaps that return nil. `tribunal verify` tries their answers, and asks the user if the
+    /// verdicts differ.
     pub(in crate::formats) fn questions(&self) -> Vec<Question> {
         let mut questions = Vec::from_iter(self.number_answers.question());
         if self.has_unclear_swap {
             let topic = "whether a swap that returned nil has an unknown result (none), or found no \
                          value (result)";
             let answers = ["none", "result"].map(|it| Choice::field(SWAP_ANSWER, it));
-            // The question matters only for a valid verdict, and has no further answers.
-            questions.push(Question::new(topic, answers).limited_to(true, false));
+            // The second answer only checks more, so it can only change a valid verdict.
+            let (is_valid, is_open_ended) = (true, false);
+            questions.push(Question::new(topic, answers).limited_to(is_valid, is_open_ended));
         }
         questions
     }
 
     /// Returns the response of an operation, as its specification expects it. Updates `outcome` if
-    /// the response reveals another one.
+    /// the response reveals another one. `outcome` begins as the one that the status fields state.
     pub(super) fn resolve_answer(
         &mut self,
         it: &PendingAnswer,
@@ -314,46 +348,53 @@ impl AnswerStyle {
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
         let argument = it.argument.as_ref().unwrap_or(&Value::Null);
-        let f = in_small_letters(&it.f);
-        // A read's response may be only a status, with its value in another field.
+        let f = in_lower_case(&it.f);
+
+        // 1. A read's response may be only a status, as in `"value":7,"result":"OK"`. The value is
+        //    then in `argument`, and step 4 returns it.
         if it.is_read
-            && it.is_whole
+            && it.has_response_field
             && *outcome == Kind::Ok
             && let Some(given) = &answer
-            && let Some(kind) = self.read_outcome(given, argument, words)
+            && let Some(kind) = self.outcome_of_status_response(given, argument, words)
         {
             *outcome = kind;
             answer = None;
         }
-        // In Maelstrom, an id may be any value.
-        let is_id = it.is_certain && f == "generate";
-        // The response of a call that seems successful may still report a failure.
+
+        // 2. The response of a call that seems successful may still report a failure. The exception
+        //    is an id that was generated in Maelstrom, which may be any value.
+        let is_id = it.is_jepsens_ok && f == "generate";
         if !is_id && let (Some(given), Kind::Ok) = (&mut answer, *outcome) {
+            // The user has given this response an outcome, with `--outcome`.
             if !it.is_read
-                && it.is_whole
+                && it.has_response_field
                 && let Some(kind) = words.user_outcome(&given.to_text())
             {
                 *outcome = kind;
                 return Ok(argument.clone());
             }
-            if may_hold_status(given, it.is_whole || it.is_read) {
-                let told = self.unwrap_answer(&f, it, given, words)?;
-                if !it.is_certain || words.user_outcome(&given.to_text()).is_some() {
-                    *outcome = told;
+            if may_hold_status(given, it.has_response_field || it.is_read) {
+                // A word or an object. Only the user can override Jepsen's `:ok`.
+                let reported = self.unwrap_answer(&f, it, given, words)?;
+                if !it.is_jepsens_ok || words.user_outcome(&given.to_text()).is_some() {
+                    *outcome = reported;
                 }
-            } else if it.is_whole
+            } else if it.has_response_field
                 && is_write(&f)
-                && let (Some(has_good), Value::Int(_)) = (self.rules.speaks_http, &*given)
+                && let (Some(has_success_code), Value::Int(_)) = (self.rules.speaks_http, &*given)
             {
+                // An HTTP code.
                 match words.classify_field(StatusKind::Http, given) {
                     Meaning::Outcome(Kind::Ok) => {}
-                    _ if !has_good => return it.ask_meaning(&f, given),
+                    _ if !has_success_code => return it.ask_meaning(&f, given),
                     Meaning::Outcome(kind) => *outcome = kind,
                     _ => *outcome = Kind::Fail,
                 }
             }
         }
-        // A call that a full queue or an empty account refuses has no effect.
+
+        // 3. A call that a full queue or an empty account refuses has no effect.
         let is_refused = match &answer {
             Some(Value::Bool(is_done)) => !is_done,
             // The text "0" may be a number, such as a balance or a position.
@@ -364,35 +405,55 @@ impl AnswerStyle {
             *outcome = Kind::Fail;
         }
         if *outcome != Kind::Ok {
-            let whole = it.is_whole.then(|| argument.clone());
-            return Ok(whole.or(answer).unwrap_or_default());
+            // An unsuccessful call has no result. As in Jepsen, its completion repeats the
+            // argument.
+            let repeated = it.has_response_field.then(|| argument.clone());
+            return Ok(repeated.or(answer).unwrap_or_default());
         }
-        // A completion in Jepsen's style repeats the argument, or holds the operation's own result.
-        let is_its_own = |answer: &Value| {
-            matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(&f)
+
+        // 4. The call has succeeded.
+        self.result_of_success(&f, answer, it, words)
+    }
+
+    /// Returns the value to record for a successful call, whose response is already unwrapped.
+    fn result_of_success(
+        &mut self,
+        f: &str,
+        answer: Option<Value>,
+        it: &PendingAnswer,
+        words: &mut Vocabulary,
+    ) -> ParseResult<Value> {
+        let argument = it.argument.as_ref().unwrap_or(&Value::Null);
+        // In Jepsen's style, a write's completion repeats the argument, and any other holds the
+        // result.
+        let is_as_in_jepsen = |answer: &Value| {
+            matches!(answer, Value::Null | Value::List(_)) || answer == argument || !is_write(f)
         };
-        // In order: a read's value; a delete that returns the removed value; a delete that says
-        // whether it found one; an addition that repeats its argument; a completion in Jepsen's
-        // style; a cas; any other update, with and without a response.
-        match answer.map(|answer| self.rules.numbers.parse(&f, answer)) {
+        match answer.map(|answer| self.rules.numbers.parse(f, answer)) {
+            // A read returns the value that it found.
             Some(answer) if it.is_read => Ok(answer),
+            // A delete returns the removed value. Go writes `""` if there was none.
             answer if self.rules.numbers.is_removed_value(it) => Ok(answer
                 .filter(|it| it.as_text() != Some(""))
                 .unwrap_or_default()),
+            // A delete says whether it found anything, as Redis does with 1 or 0.
             Some(answer) if let Some(found) = self.rules.numbers.removal_answer(it, &answer) => {
                 Ok(found)
             }
+            // The completion of an addition repeats its amount, perhaps without the sign.
             Some(answer) if f == "add" && self.rules.numbers.is_repeat(it, &answer) => {
                 Ok(argument.clone())
             }
-            answer if !it.is_whole && answer.as_ref().is_none_or(is_its_own) => {
+            // A completion in Jepsen's style stays as it is.
+            answer if !it.has_response_field && answer.as_ref().is_none_or(is_as_in_jepsen) => {
                 Ok(answer.unwrap_or_default())
             }
-            answer if is_cas(&f) => match self.has_swapped(it, answer, words)? {
+            answer if is_cas(f) => match self.has_swapped(it, answer, words)? {
                 true => Ok(argument.clone()),
                 false => Ok(Value::Bool(false)),
             },
-            Some(answer) => self.write_result(&f, answer, it, words),
+            Some(answer) => self.result_of_update(f, answer, it, words),
+            // An update without a response repeats its argument. A read has its value there.
             None => Ok(argument.clone()),
         }
     }
@@ -408,6 +469,8 @@ impl AnswerStyle {
         if let Value::Map(fields) = answer
             && !self.rules.writes_objects
         {
+            // The object's statuses come first. If they report no success, its value does not
+            // matter.
             let wrapped = WrappedAnswer::parse(fields, &it.f);
             let statuses = wrapped.as_ref().map_or(&[][..], |it| &it.statuses);
             match words.combine(statuses, it.place)? {
@@ -419,10 +482,13 @@ impl AnswerStyle {
                 Meaning::Outcome(kind) => return Ok(kind),
                 _ => return Ok(Kind::Fail),
             }
+
             // Plain values were written, so a read's object must hold its value in some field.
-            let may_be_there = |it: &WrappedAnswer| it.name.is_none() && !it.others.is_empty();
+            // Refuse the file if that field has an unknown name.
+            let has_only_unknown_fields =
+                |it: &WrappedAnswer| it.name.is_none() && !it.others.is_empty();
             let is_read = matches!(f, "read" | "get") && self.rules.writes_others;
-            if is_read && wrapped.as_ref().is_none_or(may_be_there) {
+            if is_read && wrapped.as_ref().is_none_or(has_only_unknown_fields) {
                 let names: Vec<&str> = fields.keys().take(6).map(String::as_str).collect();
                 return Err(it.place.expected(format!(
                     "the value of a {f} in a field `value`, found an object with the fields {}; \
@@ -433,33 +499,39 @@ impl AnswerStyle {
             let Some(mut wrapped) = wrapped else {
                 return Ok(Kind::Ok);
             };
-            // `{"swapped":true}` is the whole response of a cas, whatever unused fields come with
-            // it.
+
+            // A cas has swapped if its object has no field for a value, or `"swapped":true`, or
+            // `"ok":true` next to an unset value.
             let has_value = match &wrapped.value {
                 // If writes return 0, then 0 is only a status, or the default of an unset field.
                 Value::Int(0) => !self.rules.numbers.is_zero_no_answer,
                 other => !is_zero(Some(other)),
             };
             let is_yes = |it: &StatusField| {
-                it.says_swapped()
-                    || !has_value && it.kind == StatusKind::Ok && it.value == Value::Bool(true)
+                let says_ok = it.kind == StatusKind::Ok && it.value == Value::Bool(true);
+                it.says_swapped() || (says_ok && !has_value)
             };
             if is_cas(f) && (wrapped.name.is_none() || wrapped.statuses.iter().any(is_yes)) {
                 wrapped.value = Value::Bool(true);
             }
             *answer = wrapped.value;
-            // A read that also returns a version or a date is still a read.
-            let counts = |(_, value): &(_, Value)| {
+
+            // The other fields are not checked, and may lead to a question. Leave out a read's
+            // fields that have digits: they are versions or dates, which do not change what the
+            // read returned.
+            let may_matter = |(_, value): &(_, Value)| {
                 !it.is_read || !value.to_text().contains(char::is_numeric)
             };
-            self.ignore(wrapped.others.into_iter().filter(counts));
+            self.note_ignored_fields(wrapped.others.into_iter().filter(may_matter));
+            // The value may be another object, or a status word.
             return self.unwrap_answer(f, it, answer, words);
         }
+
         let Value::Text(text) = answer else {
             return Ok(Kind::Ok);
         };
         // A text that some client wrote is a value.
-        if !may_be_status(text) || self.texts.contains(text) {
+        if !may_be_status(text) || self.written_texts.contains(text) {
             return Ok(Kind::Ok);
         }
         Ok(match (self.classify_unwritten(text, words), it.is_read) {
@@ -467,8 +539,7 @@ impl AnswerStyle {
                 *answer = Value::Null;
                 Kind::Ok
             }
-            // `Nothing` is a word such as `null`, `Absent` one such as `not found`, and `Wrong` a
-            // vague word for a failure. A plain no may be a value, such as a flag that is off.
+            // A plain no may be a value, such as a flag that is off.
             (Meaning::Wrong(Kind::Fail), _) if is_no(text) => Kind::Ok,
             (Meaning::Outcome(kind) | Meaning::Wrong(kind), _) => kind,
             (Meaning::Absent, false) => Kind::Fail,
@@ -476,17 +547,20 @@ impl AnswerStyle {
         })
     }
 
+    /// Classifies a text that no client has written so far. Remembers it if it counts as a status,
+    /// in case a later record writes it.
     fn classify_unwritten(&mut self, text: &str, words: &mut Vocabulary) -> Meaning {
         let meaning = words.classify(text);
-        if meaning != Meaning::Unknown && !self.outcomes.contains(text) {
-            self.outcomes.insert(text.to_owned());
+        if meaning != Meaning::Unknown && !self.status_texts.contains(text) {
+            self.status_texts.insert(text.to_owned());
         }
         meaning
     }
 
-    /// Returns the outcome of a read whose response is only a status. `beside` is the other field,
-    /// which may hold the value.
-    fn read_outcome(
+    /// Returns the outcome of a read whose response is only a status: `"OK"`, or a boolean or an
+    /// HTTP code next to a value. `beside` is the other field, which may hold that value. Returns
+    /// `None` for any other response.
+    fn outcome_of_status_response(
         &mut self,
         answer: &Value,
         beside: &Value,
@@ -494,7 +568,7 @@ impl AnswerStyle {
     ) -> Option<Kind> {
         let has_value = !matches!(beside, Value::Null | Value::List(_) | Value::Map(_));
         match (answer, beside) {
-            (Value::Text(word), _) if may_be_status(word) && !self.texts.contains(word) => {
+            (Value::Text(word), _) if may_be_status(word) && !self.written_texts.contains(word) => {
                 let is_ok = self.classify_unwritten(word, words) == Meaning::Outcome(Kind::Ok);
                 is_ok.then_some(Kind::Ok)
             }
@@ -516,7 +590,7 @@ impl AnswerStyle {
     }
 
     /// Returns the result to record for a successful update that has a response.
-    fn write_result(
+    fn result_of_update(
         &mut self,
         f: &str,
         answer: Value,
@@ -524,40 +598,54 @@ impl AnswerStyle {
         words: &mut Vocabulary,
     ) -> ParseResult<Value> {
         let argument = it.argument.as_ref().unwrap_or(&Value::Null);
-        let is_written = match &answer {
-            Value::Text(text) => self.texts.contains(text),
-            answer => matches!(answer, Value::Int(_)),
-        };
         let word = answer.as_text().filter(|it| is_word(it));
         let meaning = word.map(|it| words.classify(it));
         let is_sum = self.rules.numbers.is_new_value(f);
         let is_offset = self.rules.has_offsets && matches!(f, "send" | "produce");
-        // `is_known` is true for the name of an operation that Tribunal has a specification for.
-        let is_unclear = is_write(f) && parse_bool(&answer) == Some(false)
-            || meaning == Some(Meaning::Unknown) && it.is_whole && is_known(f);
+
+        // Two kinds of response leave it unclear whether the update took effect, unless they are
+        // just data. `is_known` is true for an operation that Tribunal has a specification for.
+        let is_no_to_write = is_write(f) && parse_bool(&answer) == Some(false);
+        let is_unknown_word =
+            meaning == Some(Meaning::Unknown) && it.has_response_field && is_known(f);
+        let may_be_data = match &answer {
+            Value::Text(text) => self.written_texts.contains(text),
+            answer => matches!(answer, Value::Int(_)),
+        };
+        let is_unclear = (is_no_to_write || is_unknown_word) && !may_be_data;
+
         Ok(match (f, &answer) {
+            // The specifications check these responses. Nil stands for one that cannot be
+            // interpreted.
             ("contains", _) => parse_bool(&answer).map_or(Value::Null, Value::Bool),
             ("add-and-get" | "get-and-add", Value::Int(_)) | ("count", _) => answer,
             ("add-and-get" | "get-and-add", _) => Value::Null,
+            // The new value of a counter, the offset of a message, or the fencing token of a lock.
             (_, Value::Int(_)) if is_sum || is_offset || is_lock(f) => answer,
             // A queue's `remove` returns its first element, and a swap the previous value.
             ("remove", _) if *argument == Value::Null => answer,
             ("swap", _) => answer,
+
+            // A lock's word must be a clear no, or a clear yes.
             (_, Value::Text(word)) if is_lock(f) && is_no(word) => Value::Bool(false),
             _ if is_lock(f) && meaning == Some(Meaning::Outcome(Kind::Ok)) => argument.clone(),
-            _ if is_lock(f) && meaning.is_some() || is_unclear && !is_written => {
-                return it.ask_meaning(f, &answer);
-            }
+            _ if is_lock(f) && meaning.is_some() => return it.ask_meaning(f, &answer),
+            _ if is_unclear => return it.ask_meaning(f, &answer),
+
+            // Leave these to the checker: any response of an unknown operation, and a boolean or a
+            // list.
             _ if !is_known(f) => answer,
             (_, Value::Bool(_) | Value::List(_)) => answer,
-            // A write's result is its argument, whatever the response was.
+            // From here on, the result is the argument. This response only acknowledges.
             _ if answer == *argument || matches!(meaning, Some(Meaning::Outcome(_))) => {
                 argument.clone()
             }
             _ => {
+                // This response is not checked, and becomes an ignored field such as
+                // `write.answer`.
                 self.has_append_numbers |= f == "append" && matches!(answer, Value::Int(_));
                 match answer {
-                    Value::Map(fields) => self.ignore(fields),
+                    Value::Map(fields) => self.note_ignored_fields(fields),
                     Value::Null => {}
                     Value::Text(text) if text.is_empty() => {}
                     answer => self.ignored.push((format!("{f}.answer"), answer)),
@@ -580,9 +668,13 @@ impl AnswerStyle {
         let is_in_pair = pair.is_some_and(|pair| pair.contains(&answer));
         Ok(match (&answer, parse_bool(&answer)) {
             // If the file only ever shows one of yes and no, a missing response means the other.
-            (Value::Null, _) if self.cas_answers[0] != self.cas_answers[1] => self.cas_answers[0],
+            (Value::Null, _) if self.has_cas_no && !self.has_cas_yes => true,
+            (Value::Null, _) if self.has_cas_yes && !self.has_cas_no => false,
+            // Without any response, the call's success is all that is known.
             (Value::Null, _) if !is_given => true,
+            // 1 and 0 mean yes and no, unless other numbers show that a cas returns values.
             (Value::Int(_), Some(truth)) if !self.rules.has_cas_numbers => truth,
+            // The response is the old or the new value.
             (Value::Int(_) | Value::Text(_), _) if is_in_pair => true,
             (Value::Null | Value::Int(_), _) => return it.ask_meaning("cas", &answer),
             (_, Some(truth)) => truth,
@@ -603,7 +695,7 @@ pub(super) fn wrapped_value(answer: &Value, f: &str) -> Option<Value> {
 /// The parts of a response that is an object.
 #[derive(Default)]
 struct WrappedAnswer {
-    /// The field that holds the value.
+    /// The name of the field that holds the value, if there is one.
     name: Option<String>,
     value: Value,
     statuses: Vec<StatusField>,
@@ -620,14 +712,16 @@ impl WrappedAnswer {
             let role = Field::named(name);
             // Rust writes a result as `{"Ok": value}` or `{"Some": value}`. In another spelling,
             // such as `ok`, a boolean is a status, and only other values are results.
-            let is_rusts = matches!(&**name, "Ok" | "Some") || !matches!(value, Value::Bool(_));
-            let is_result = matches!(&*plain, "ok" | "some") && is_rusts && fields.len() == 1;
+            let has_rusts_spelling = matches!(&**name, "Ok" | "Some");
+            let is_status = matches!(value, Value::Bool(_)) && !has_rusts_spelling;
+            let is_result = matches!(&*plain, "ok" | "some") && !is_status && fields.len() == 1;
             let is_value = matches!(&*plain, "data" | "payload" | "body" | "content")
                 || matches!(role, Some(Field::Value | Field::Input | Field::Result));
             let mut add_status =
                 |kind, value| wrapped.statuses.push(StatusField::new(kind, name, value));
             match (role, value) {
                 _ if is_result || is_value => {
+                    // With two candidates, it is unclear which is the value.
                     if wrapped.name.is_some() {
                         return None;
                     }

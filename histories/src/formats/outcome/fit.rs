@@ -1,9 +1,17 @@
-//! Checks that the outcomes, as they were read, are plausible. In every recording some writes
-//! succeed, and some reads find nothing. The values of failed writes are not read about as often as
-//! those of successful writes.
+//! Notices when the import has probably misread a word for failure.
 //!
-//! A file gives outcomes in words such as `false` or `error`. If the usual meaning of a word does
-//! not fit, the user gets a question about that word in that operation.
+//! A log gives outcomes in words such as `false` or `error`, and the import assumes their usual
+//! meaning. A failed call is not checked, so a wrong assumption changes the verdict. These patterns
+//! are suspicious:
+//!
+//! | pattern | the word may instead mean |
+//! |---|---|
+//! | reads have `"ok":false`, and no read ever returns nil | the key had no value |
+//! | an update always has `false`, and so never succeeds | something harmless |
+//! | the values of writes with `conflict` are read about as often as others | the write took effect |
+//!
+//! Each pattern leads to a question, with answers such as `--outcome get:false=ok`. `tribunal
+//! verify` tries them, and asks the user if the verdicts differ.
 
 use std::collections::BTreeMap;
 use std::hash::BuildHasher;
@@ -25,19 +33,22 @@ const SEEN_MIN: usize = 3;
 
 #[derive(Default)]
 pub(in crate::formats) struct OutcomeFit {
-    operations: BTreeMap<String, Operation>,
-    has_miss: bool,
+    operations: BTreeMap<String, OperationStats>,
+    has_read_nil: bool,
 
-    /// The hashes of values with their keys.
+    /// The values that reads returned. Each set holds hashes of a key with a value.
     read: FxHashSet<u64>,
+    /// The values of successful updates.
     written: FxHashSet<u64>,
+    /// The values of updates with an unknown outcome.
     maybe_written: FxHashSet<u64>,
+    /// The new values of successful cas calls.
     swapped_in: FxHashSet<u64>,
-    compared: usize,
+    calls_seen: usize,
 }
 
 #[derive(Default)]
-struct Operation {
+struct OperationStats {
     is_read: bool,
     has_success: bool,
     /// The failed calls, by the word that made them fail.
@@ -47,6 +58,7 @@ struct Operation {
 #[derive(Default)]
 struct Refusals {
     count: usize,
+    /// The values that these calls tried to write.
     values: FxHashSet<u64>,
 }
 
@@ -60,18 +72,20 @@ pub(super) struct Ending<'a> {
 }
 
 impl OutcomeFit {
+    /// Adds one call to the statistics. `call` has its name and its argument.
     pub(super) fn observe(&mut self, call: &PendingAnswer, ending: Ending<'_>) {
         let value = match (call.is_read, &call.argument) {
             (true, _) => Some(ending.answer),
             (false, Some(Value::List(both))) if is_cas(&call.f) => both.last(),
             (false, argument) => argument.as_ref(),
         };
-        self.compared += 1;
-        let value = value.filter(|it| self.compared <= CALLS_COMPARED_MAX && **it != Value::Null);
+        self.calls_seen += 1;
+        let value = value.filter(|it| self.calls_seen <= CALLS_COMPARED_MAX && **it != Value::Null);
         let value = value.map(|it| FxBuildHasher.hash_one((ending.key, it)));
 
         if !self.operations.contains_key(&call.f) {
-            self.operations.insert(call.f.clone(), Operation::default());
+            self.operations
+                .insert(call.f.clone(), OperationStats::default());
         }
         let operation = self.operations.get_mut(&call.f).expect("it was inserted");
         operation.is_read = call.is_read;
@@ -79,7 +93,7 @@ impl OutcomeFit {
 
         match (ending.outcome, ending.refusal) {
             (Kind::Ok, _) if call.is_read => {
-                self.has_miss |= *ending.answer == Value::Null;
+                self.has_read_nil |= *ending.answer == Value::Null;
                 self.read.extend(value);
             }
             (Kind::Ok, _) => {
@@ -96,6 +110,7 @@ impl OutcomeFit {
         }
     }
 
+    /// Returns a question for each operation and word that shows a suspicious pattern.
     pub(in crate::formats) fn questions(&self) -> Vec<Question> {
         let mut questions = Vec::new();
         for (f, operation) in &self.operations {
@@ -105,29 +120,32 @@ impl OutcomeFit {
                     Vec::from_iter(kinds.map(|it| Choice::Outcome(format!("{f}:{word}"), *it)))
                 };
 
-                if operation.is_read && is_no(word) && self.lacks_misses() {
+                if operation.is_read && is_no(word) && self.may_no_mean_nil() {
                     let topic = format!(
                         "whether a {f} with `{word}` has failed (fail), or has found no value (ok), as no \
                          other read has"
                     );
                     let question = Question::new(topic, answers(&[Kind::Fail, Kind::Ok]));
-                    // `limited_to` takes the verdict for which the question matters (true for
-                    // valid), and whether further answers are possible.
-                    questions.push(question.limited_to(true, false));
+                    // Counting these reads as successful only checks more, so it can only change a
+                    // valid verdict.
+                    let (is_valid, is_open_ended) = (true, false);
+                    questions.push(question.limited_to(is_valid, is_open_ended));
                 } else if is_no(word) && self.never_succeeds(f, operation, refusals) {
                     let topic = format!(
                         "whether `{word}` means that a {f} has failed (fail), although then none has \
                          succeeded, or means something else (ok)"
                     );
                     questions.push(Question::new(topic, answers(&[Kind::Fail, Kind::Ok])));
-                } else if self.are_read_throughout(refusals) {
+                } else if self.are_read_like_successes(refusals) {
                     let topic = format!(
                         "whether a {f} with `{word}` never took effect (fail), although the values of many \
                          were read, or did (ok), or may have (info)"
                     );
                     let question =
                         Question::new(topic, answers(&[Kind::Fail, Kind::Ok, Kind::Info]));
-                    questions.push(question.limited_to(false, false));
+                    // The reads of these values are violations, which another meaning may excuse.
+                    let (is_valid, is_open_ended) = (false, false);
+                    questions.push(question.limited_to(is_valid, is_open_ended));
                 }
             }
         }
@@ -142,33 +160,36 @@ impl OutcomeFit {
 
     /// Returns true if `false` may be how reads say that there was no value, as in Go's
     /// `value, ok := m[key]`.
-    fn lacks_misses(&self) -> bool {
-        let writes = self
-            .operations
-            .iter()
-            .filter(|(f, _)| micro_name(f) == Some("w"));
+    fn may_no_mean_nil(&self) -> bool {
+        let is_write = |f: &str| micro_name(f) == Some("w");
+        let writes = self.operations.iter().filter(|(f, _)| is_write(f));
         let mut refusals = writes.flat_map(|(_, it)| it.refusals.keys());
         // If writes have such a word too, it means failure in this file.
-        !self.has_miss && !refusals.any(|word| is_no(word))
+        !self.has_read_nil && !refusals.any(|word| is_no(word))
     }
 
-    /// Returns true if it is suspicious that an operation never succeeds. A cas or a lock may well
-    /// be refused every time, and so may a single call.
-    fn never_succeeds(&self, f: &str, operation: &Operation, refusals: &Refusals) -> bool {
+    /// Returns true if an operation never succeeds, and that is suspicious.
+    fn never_succeeds(&self, f: &str, operation: &OperationStats, refusals: &Refusals) -> bool {
+        // A cas or a lock may well be refused every time, and a read may never find its key.
         let may_be_refused = operation.is_read || is_cas(f) || is_lock(&f.to_lowercase());
+        // A single failure is no pattern, unless it leaves the log without any successful update.
         let mut updates = self.operations.values().filter(|it| !it.is_read);
-        let is_alone = !updates.any(|it| it.has_success);
-        !may_be_refused && !operation.has_success && (refusals.count > 1 || is_alone)
+        let has_no_update_succeeded = !updates.any(|it| it.has_success);
+        let is_pattern = refusals.count > 1 || has_no_update_succeeded;
+        !may_be_refused && !operation.has_success && is_pattern
     }
 
     /// Returns true if the values of failed writes were read at least half as often as those of
     /// successful writes.
-    fn are_read_throughout(&self, refusals: &Refusals) -> bool {
-        let is_own = |it: &&u64| !self.written.contains(it) && !self.maybe_written.contains(it);
-        let own = Vec::from_iter(refusals.values.iter().filter(is_own));
-        let seen = own.iter().filter(|it| self.read.contains(it)).count();
-        let seen_of_others = self.written.intersection(&self.read).count();
-        // Compare the two rates without a division.
-        seen >= SEEN_MIN && 2 * seen * self.written.len() >= seen_of_others * own.len()
+    fn are_read_like_successes(&self, refusals: &Refusals) -> bool {
+        // A value that another call may have written shows nothing.
+        let has_no_other_writer =
+            |it: &&u64| !self.written.contains(it) && !self.maybe_written.contains(it);
+        let failed = Vec::from_iter(refusals.values.iter().filter(has_no_other_writer));
+        let failed_seen = failed.iter().filter(|it| self.read.contains(it)).count();
+        let written_seen = self.written.intersection(&self.read).count();
+        // Compare `failed_seen / failed` with `written_seen / written`, without a division.
+        failed_seen >= SEEN_MIN
+            && 2 * failed_seen * self.written.len() >= written_seen * failed.len()
     }
 }

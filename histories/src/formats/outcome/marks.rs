@@ -1,8 +1,24 @@
-//! Applies *marks*: outcomes that the user gives to some calls only, as in
-//! `--outcome NAME:VALUE=fail`.
+//! Applies *marks*: flags `--outcome NAME:VALUE=KIND`, with which a user of `tribunal verify` gives
+//! an outcome to some calls only. NAME is a field or an operation, and VALUE may be `*` for any
+//! value. Take this record:
 //!
-//! NAME is a field that has this value. Or it is an operation, and VALUE is a status or response of
-//! its calls, as in `write:timeout`. VALUE may be `*`.
+//! ```text
+//! {"op":"put","node":"n3","status":"TIMEOUT","retry":true,…}
+//! ```
+//!
+//! All these marks match it. If the user gives several, the first row wins.
+//!
+//! | mark | matches |
+//! |---|---|
+//! | `retry:true`, `retry:*` | an *ignored field*, for which the import has found no use |
+//! | `put:timeout`, `status:timeout`, `node:n3`, `node:*` | a *word*: the value of a field, as it is written |
+//! | `put:*` | all calls of the operation |
+//!
+//! An operation's name, as in `put:timeout`, matches only the words in a status or a response.
+//!
+//! The import converts and discards the fields that it knows. So `Marked::of_row` first saves the
+//! words that some mark may match. `apply_marks` sets the outcomes later, once each completion has
+//! its invocation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,14 +32,13 @@ use crate::{Kind, Value};
 
 const ANY: &str = "*";
 
-/// A known field of a record that some mark may be about. Both texts are in lower case, as marks
-/// are.
+/// A field whose word some mark may match. Both texts are in lower case, as marks are.
 #[derive(Clone, Debug)]
 pub(in crate::formats) struct WrittenWord {
     field: String,
     word: String,
-    /// True if the field says how a call ended.
-    is_outcome: bool,
+    /// True if the field is a status, a response, or a part of a status.
+    is_status_or_response: bool,
 }
 
 /// The parts of a record's original spelling that marks need.
@@ -34,7 +49,8 @@ pub(in crate::formats) struct Marked {
     words: Vec<WrittenWord>,
     /// True if a mark has given the record its outcome.
     pub(super) has_outcome: bool,
-    /// The word that has this outcome in this call, whatever it means in others.
+    /// The status word that a mark has matched, with its outcome. The parent module interprets the
+    /// call's statuses and response afterwards, and uses this in place of the word's usual meaning.
     pub(super) meaning: Option<(String, Kind)>,
 }
 
@@ -43,7 +59,7 @@ pub(in crate::formats) struct Marked {
 pub(in crate::formats) struct MarkUsage {
     /// The fields and operations of the file.
     names: BTreeSet<String>,
-    /// The outcomes that are the VALUE of a mark, each with its first place and its field.
+    /// The status words that are the VALUE of a mark, each with its first place and its field.
     outcomes: BTreeMap<String, (Position, String)>,
 }
 
@@ -58,25 +74,26 @@ impl Marked {
             return None;
         }
         let mut marked = Box::<Marked>::default();
+        let is_inside_status = false;
         for field in &row.fields {
-            // `false`: the field is not nested in an outcome.
-            marked.add(&names[field.name], &field.value, false, meanings);
+            marked.add(&names[field.name], &field.value, is_inside_status, meanings);
         }
         Some(marked)
     }
 
-    fn add(&mut self, name: &str, value: &Value, is_in_outcome: bool, meanings: &Meanings) {
+    /// Saves the word of a field, or the words of its parts, if some mark may match them.
+    fn add(&mut self, name: &str, value: &Value, is_inside_status: bool, meanings: &Meanings) {
+        // The role is the field's meaning, by its name or by `--field`.
         let role = meanings.role(name);
-        let says_outcome = matches!(role, Some(Field::Type | Field::Status(_)));
-        let is_outcome = is_in_outcome || says_outcome || role == Some(Field::Result);
+        let has_status_role = matches!(role, Some(Field::Type | Field::Status(_)));
+        let is_status = has_status_role || is_inside_status;
         match value {
             Value::Null => return,
             Value::Map(parts) if !parts.is_empty() => {
-                // All parts of a status are about the outcome. The parts of a result count only by
+                // All parts of a status count as statuses. The parts of a response count only by
                 // their own roles.
-                let is_whole_outcome = is_in_outcome || says_outcome;
                 for (name, part) in parts {
-                    self.add(name, part, is_whole_outcome, meanings);
+                    self.add(name, part, is_status, meanings);
                 }
                 return;
             }
@@ -87,35 +104,37 @@ impl Marked {
         if role == Some(Field::Op) {
             self.operation.get_or_insert_with(|| word.clone());
         }
-        // Here, `FIELD:*` applies only to the outcome, client, node, key and operation. A field
-        // with a value may be in use on some calls and ignored on others. `FIELD:*` then marks only
-        // the calls that ignore it, in `mark_of_ignored`.
-        let takes_any = says_outcome
+        // `FIELD:*` matches a word only in the fields below. A field with data, such as `amount`,
+        // may be the argument of deposits, and be ignored on reads. `amount:*` then means only the
+        // calls that ignore it, which `mark_of_ignored` finds.
+        let takes_any = has_status_role
             || matches!(
                 role,
                 Some(Field::Client | Field::Node | Field::Key | Field::Op)
             );
-        let is_meant = |mark: &String| {
+        let may_match = |mark: &String| {
             let is_any = takes_any && !is_nothing(&word) && *mark == format!("{field}:{ANY}");
             is_any || mark.strip_suffix(&word).is_some_and(|it| it.ends_with(':'))
         };
-        if meanings.marks.keys().any(is_meant) {
+        if meanings.marks.keys().any(may_match) {
             self.words.push(WrittenWord {
                 field,
                 word,
-                is_outcome,
+                is_status_or_response: is_status || role == Some(Field::Result),
             });
         }
     }
 }
 
 impl Meanings {
-    /// Gives operations the outcomes that the user named for the values of their fields.
+    /// Gives each operation the outcome of the mark that matches it, if any.
     pub(super) fn apply_marks(&self, pairs: &mut PairedRecords, usage: &mut MarkUsage) {
         if self.marks.is_empty() {
             return;
         }
         for (end, begin) in pairs.begins.iter().enumerate() {
+            // A mark may match the completion or the invocation. For a whole operation, they are
+            // one record.
             let both = [end, begin.unwrap_or(end)].map(|at| &pairs.records[at]);
             let operations = operations_of(both);
             usage.observe(both[0], &operations);
@@ -125,7 +144,7 @@ impl Meanings {
             let kind = self.mark_of_ignored(both);
             let kind = kind.or(of_word.map(|(_, kind)| kind));
             let kind = kind.or_else(|| operations.iter().find_map(|it| self.mark(it, ANY)));
-            let meaning = of_word.filter(|(it, _)| it.is_outcome);
+            let meaning = of_word.filter(|(it, _)| it.is_status_or_response);
             let meaning = meaning.map(|(it, kind)| (it.word.clone(), kind));
 
             let record = &mut pairs.records[end];
@@ -147,6 +166,7 @@ impl Meanings {
         fields.find_map(|(name, value)| self.mark(name, &value.to_text()).or(self.mark(name, ANY)))
     }
 
+    /// Returns the first word that a mark matches, with the mark's outcome.
     fn mark_of_word<'a>(
         &self,
         both: [&'a OpRecord; 2],
@@ -154,7 +174,7 @@ impl Meanings {
     ) -> Option<(&'a WrittenWord, Kind)> {
         let marked = both.into_iter().flat_map(|it| &it.extras().marked);
         marked.flat_map(|it| &it.words).find_map(|written| {
-            let mut operations = operations.iter().filter(|_| written.is_outcome);
+            let mut operations = operations.iter().filter(|_| written.is_status_or_response);
             let of_operation = operations.find_map(|it| self.mark(it, &written.word));
             let of_field = || self.mark(&written.field, &written.word);
             let of_any = || self.mark(&written.field, ANY);
@@ -182,15 +202,16 @@ impl MarkUsage {
 
         for written in record.extras().marked.iter().flat_map(|it| &it.words) {
             self.names.insert(written.field.clone());
-            if written.is_outcome {
+            if written.is_status_or_response {
                 let first = self.outcomes.entry(written.word.clone());
                 first.or_insert_with(|| (record.place, written.field.clone()));
             }
         }
     }
 
-    /// Refuses a mark whose NAME does not occur in this file, if its VALUE is an outcome there.
-    /// Returns warnings about other such marks, which may be meant for other files.
+    /// Looks for marks whose NAME does not occur in this file. If the VALUE is a status here, the
+    /// mark is meant for this file and has a wrong name, so that is an error. Any other such mark
+    /// may be meant for another file, and only gets a warning.
     pub(in crate::formats) fn check(&self, meanings: &Meanings) -> ParseResult<Vec<String>> {
         let mut warnings = Vec::new();
         for (name, word) in meanings.marks.keys().filter_map(|it| it.split_once(':')) {

@@ -1,12 +1,13 @@
-//! Decodes responses that are in another notation than the written values, such as base64.
+//! Decodes responses that an imported log records in another notation than the written values. A
+//! client may log the write of `"blue"`, and a read of `"Ymx1ZQ=="` as the server sent it. Every
+//! read would then be a false violation. The import calls `decode_answers` once all outcomes are
+//! known.
 //!
-//! The import calls this once all outcomes are known. A single read that returns a value as it was
-//! written shows that the notation is the same. Nothing is decoded then, because that could hide a
-//! wrong value.
+//! A single read that returns a value as it was written shows that the notation is the same.
+//! Nothing is decoded then, because that could hide a wrong value.
 //!
-//! The known notations are JSON within a string, a line break at the end, Python's `b'blue'`, base64,
-//! hexadecimal digits, lists of bytes, and objects to which the server has added fields. In a Jepsen
-//! history, only reads of registers are decoded.
+//! The known notations are JSON within a string, a line break at the end, Python's `b'blue'`,
+//! base64, hexadecimal digits, lists of bytes, and objects to which the server has added fields.
 
 use std::collections::{BTreeSet, HashSet};
 use std::mem::discriminant;
@@ -23,6 +24,8 @@ use crate::{History, Kind, Question, Value};
 /// A function that extracts the bytes from a response.
 type Decoder = fn(&Value) -> Option<Vec<u8>>;
 
+/// Each notation with its name for the user. Objects with added fields need no entry, because
+/// `WrittenValues::decode` trims them under any notation.
 const NOTATIONS: [(&str, Decoder); 5] = [
     ("text", |it| {
         Some(it.as_text()?.trim_end_matches(['\r', '\n']).into())
@@ -78,25 +81,32 @@ impl<'a> WrittenValues<'a> {
             Value::Int(_) if name == "text" && self.are_numbers => answer.as_text().is_some(),
             // Any number can be read as hexadecimal digits, so a match between numbers shows
             // nothing.
-            decoded => self.explain(&decoded) && (!self.are_numbers || answer.as_u64().is_none()),
+            decoded => {
+                let are_both_numbers = self.are_numbers && answer.as_u64().is_some();
+                self.contains_written(&decoded) && !are_both_numbers
+            }
         }
     }
 
-    /// Finds a response that suggests an unknown notation. A single wrong value of the right type
-    /// does not.
+    /// Takes responses of which none was written, and returns one if they suggest an unknown
+    /// notation. They do if they differ from each other, or have another type than the written
+    /// values. A single wrong value of the right type is more likely a real violation.
     fn find_strange<'b>(&self, answers: &[&'b Value]) -> Option<&'b Value> {
         let mut different: BTreeSet<&Value> = answers.iter().copied().collect();
+        // An empty collection is a normal response, although no client writes it.
         different.remove(&Value::List(Vec::new()));
         let first = different.pop_first().filter(|_| !self.values.is_empty())?;
-        let is_alike = |it: &&Value| discriminant(*it) == discriminant(first);
-        (!different.is_empty() || !self.values.iter().any(is_alike)).then_some(first)
+
+        let are_several = !different.is_empty();
+        let has_same_type = |it: &&Value| discriminant(*it) == discriminant(first);
+        (are_several || !self.values.iter().any(has_same_type)).then_some(first)
     }
 
     /// Returns true if a response was written, or has a part that was.
-    fn explain(&self, answer: &Value) -> bool {
+    fn contains_written(&self, answer: &Value) -> bool {
         let fields = answer.as_map().into_iter().flat_map(|it| it.values());
         let mut parts = fields.chain(answer.as_list().unwrap_or_default());
-        self.values.contains(answer) || parts.any(|it| self.explain(it))
+        self.values.contains(answer) || parts.any(|it| self.contains_written(it))
     }
 
     /// Converts a response, or its elements, to the notation of the writes.
@@ -137,11 +147,17 @@ pub fn has_written_answer(records: &[OpRecord]) -> bool {
     records
         .iter()
         .filter_map(returned_value)
-        .any(|answer| written.explain(answer))
+        .any(|answer| written.contains_written(answer))
 }
 
-/// Decodes the responses if none is a written value. If no notation explains them, a violation
-/// proves nothing, except in Jepsen's terms: its checkers compare values as they are.
+/// Decodes the responses if none is a written value. `is_jepsens` is true for a history in Jepsen's
+/// format.
+///
+/// 1. Do nothing for workloads whose responses cannot be compared with single written values.
+/// 2. Do nothing if some response was written as it is.
+/// 3. If a known notation fits, decode all responses, and warn the user.
+/// 4. Otherwise the notation may be an unknown one, so make an invalid verdict unknown. Jepsen's
+///    format is exempt, because Jepsen's own checkers compare values as they are.
 pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut History) {
     let updates = || records.iter().filter(is_update);
     let is_called = |it: &OpRecord, f: &str| it.f.eq_ignore_ascii_case(f);
@@ -151,23 +167,26 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
     if updates().next().is_none() || has(&["transfer", "txn"]) || updates().any(has_steps) {
         return;
     }
-    // In Jepsen's terms, decode only registers: their client may record the text that its store
-    // returned. Maelstrom writes such histories too, and there, "1" in place of the message 1 is a
-    // mistake of a node.
+    // In Jepsen's format, decode only registers, whose client may record the text that its store
+    // returned. The other workloads may be Maelstrom's. There, a node that returns "1" for the
+    // message 1 has a bug, which decoding would hide.
     if is_jepsens && !are_register_updates(updates()) {
         return;
     }
 
     let written = WrittenValues::new(updates());
     let answers: Vec<&Value> = records.iter().filter_map(returned_value).collect();
-    // Lists of one element each may be the rows of a query, and not a set.
+    // A read of `[5]` contains the written 5, and usually means a set. But if a register is
+    // written, and every read has exactly one element, the lists are more likely the rows of an SQL
+    // query.
     let is_row = |it: &&Value| matches!(it.as_list(), Some([_])) && !written.values.contains(it);
     let are_rows =
         has(&["write", "set", "update"]) && answers.len() > 1 && answers.iter().all(is_row);
-    if !are_rows && answers.iter().any(|it| written.explain(it)) {
+    if !are_rows && answers.iter().any(|it| written.contains_written(it)) {
         return;
     }
-    // Sums and concatenations need not have been written.
+
+    // Sums and concatenations need not have been written, so they suggest no unknown notation.
     let is_derived = has(&["add", "append", "add-and-get", "get-and-add"])
         || updates().any(|it| is_count(&it.f));
     // Rows are not decoded. They lead to the question below instead.
@@ -193,8 +212,10 @@ pub fn decode_answers(records: &mut [OpRecord], is_jepsens: bool, history: &mut 
              was written; decode them first, or compare them as they are with --as-written",
             abbreviate(strange)
         );
-        // `false`: the question matters only if the verdict is invalid.
-        history.ask(Question::without_answers(topic, false));
+        // No flag can be tried here, so an invalid verdict becomes unknown, with this text as the
+        // reason.
+        let is_valid = false;
+        history.ask(Question::without_answers(topic, is_valid));
     }
 }
 

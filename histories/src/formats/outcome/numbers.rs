@@ -1,11 +1,21 @@
-//! Decides what the responses of additions and removals mean.
+//! Decides what the responses of additions and removals mean in an imported log, so that they can
+//! be checked.
 //!
-//! One response does not show its meaning: 4 may be the new value of a counter, or repeat the
-//! amount. All responses of a file together usually show it. If they do not, they count as a field
-//! `F.answer`, and the user can have them checked with `--field F.answer=result`.
+//! One response does not show its meaning: after `add 4`, a 4 may be the new value of the counter,
+//! or repeat the amount. All responses of the operation together usually show it:
 //!
-//! If all responses of additions repeat the amount, or all are 0 or 200, they only acknowledge the operation.
-//! So do those of deletes, if all are `true` or HTTP status codes.
+//! | operation | all its responses | meaning |
+//! |---|---|---|
+//! | increment, decrement, `add` | repeat the amount in a completion, are 0, or are HTTP codes | acknowledgement |
+//! | `add` | are 0 or 1 | unclear: a set's `add` counts its new elements |
+//! | increment, decrement, `add` | are any other numbers | the new value |
+//! | delete | are 0 or 1, or booleans that are not all `true` | whether it found anything |
+//! | delete | are 0 or 1, but writes return 0 too | a status, like an exit code |
+//! | delete | are anything else | acknowledgement |
+//!
+//! A response that is not checked becomes the field `F.answer`, where F is the operation. The user
+//! can override the table with `--field F.answer=result` or `=none`. With `result`, a delete may
+//! also return the value that it removed.
 
 use std::collections::BTreeSet;
 
@@ -22,17 +32,17 @@ use crate::{Choice, Kind, Question, Value};
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct NumberMeanings {
     /// True if increments and decrements return the new value.
-    has_counts: bool,
+    increments_return_value: bool,
     /// True if `add` returns the new value.
-    has_sums: bool,
+    add_returns_value: bool,
     /// True if no response of `add` can be a new value: all repeat the amount, or only acknowledge
-    /// it. Responses of 0 and 1 may be new values, so with those, both this field and `has_sums`
-    /// are false.
+    /// it. Responses of 0 and 1 may be new values, so with those, both this field and
+    /// `add_returns_value` are false.
     pub(super) repeats_amounts: bool,
     /// True if removals return whether there was something to remove.
-    has_removal_counts: bool,
+    removals_say_if_found: bool,
     /// True if removals return the value that they removed.
-    has_removed_values: bool,
+    removals_return_value: bool,
     /// True if writes return 0, so that 0 is a status, or a field that they leave unset.
     pub(super) is_zero_no_answer: bool,
     /// True if the user has said that the responses of removals mean nothing.
@@ -43,9 +53,11 @@ pub(super) struct NumberMeanings {
 #[derive(Default)]
 struct Answers {
     values: BTreeSet<Value>,
-    /// True if the user has asked to check these responses.
-    are_results: bool,
+    /// True if the user has passed `--field F.answer=result`.
+    are_declared_results: bool,
+    /// True if the user has passed `--field F.answer=none`.
     are_ignored: bool,
+    /// The number of responses, including equal ones.
     count: usize,
 }
 
@@ -56,7 +68,7 @@ impl Answers {
         if !meanings.ignores(&field) {
             self.count += 1;
             self.values.insert(answer);
-            self.are_results |= meanings.field(&field) == Some("result");
+            self.are_declared_results |= meanings.field(&field) == Some("result");
         }
     }
 
@@ -70,9 +82,11 @@ impl Answers {
         self.values.iter().any(is_success) && self.all(is_http_code)
     }
 
+    /// Returns true if the responses of an addition may be the new values of its counter.
     fn are_new_values(&self) -> bool {
+        // Go prints 0 for a field that was never set.
         let may_be_unset = self.all(|it| *it == Value::Int(0));
-        self.are_results || !may_be_unset && !self.may_be_statuses()
+        self.are_declared_results || (!may_be_unset && !self.may_be_statuses())
     }
 
     /// Returns true if the responses are 1 and 0, or true and false. If all are `true`, they only
@@ -85,8 +99,9 @@ impl Answers {
 /// The responses so far, from which the meanings are inferred.
 #[derive(Default)]
 pub(super) struct NumberAnswers {
-    counts: Answers,
-    sums: Answers,
+    /// The responses of increments and decrements.
+    increments: Answers,
+    adds: Answers,
     removals: Answers,
     writes_answer_zero: bool,
     /// The name of the operation that removes a key.
@@ -97,40 +112,49 @@ impl NumberAnswers {
     /// Adds the responses of more records, and returns the meanings that all show together.
     pub(super) fn observe(&mut self, pairs: &PairedRecords, meanings: &Meanings) -> NumberMeanings {
         let NumberAnswers {
-            counts,
-            sums,
+            increments,
+            adds,
             removals,
             writes_answer_zero,
             delete,
         } = self;
-        for (call, answer) in own_answers(pairs) {
+        for (call, answer) in real_responses(pairs) {
             let answer = bare_answer(answer, &call.f);
             match (&*call.f, &answer) {
                 (_, Value::Null) => {}
+                // `w` stands for all names of a write.
                 (f, _) if micro_name(f) == Some("w") => {
                     *writes_answer_zero |= answer == Value::Int(0)
                 }
                 (f, _) if is_removal(f) => {
                     // A removal without an argument deletes a key. With one, it removes an element.
+                    // `is_zero` accepts a missing value, nil, and the 0 or `""` that Go prints in
+                    // its place.
                     if is_zero(call.value.as_ref()) {
                         delete.get_or_insert_with(|| f.to_owned());
                     }
                     removals.add(f, answer, meanings);
                 }
-                (f, Value::Int(_)) if is_count(f) => counts.add(f, answer, meanings),
+                (f, Value::Int(_)) if is_count(f) => increments.add(f, answer, meanings),
                 (f, Value::Int(_)) if is_add(f) && matches!(call.value, Some(Value::Int(_))) => {
-                    sums.add(f, answer, meanings)
+                    adds.add(f, answer, meanings)
                 }
                 _ => {}
             }
         }
 
         // A set's `add` returns the number of new elements.
-        let may_count_elements = sums.are_yes_or_no() && !sums.are_results;
-        // If writes return 0, then 0 is a status, like a process's exit code.
-        let are_statuses = *writes_answer_zero && !removals.all(|it| matches!(it, Value::Bool(_)));
-        let count_keys = removals.are_yes_or_no() && !are_statuses;
-        let is_written = |call: &OpRecord| {
+        let may_count_elements = adds.are_yes_or_no() && !adds.are_declared_results;
+
+        // If writes return 0, then a delete's 0 is a status too, like a process's exit code.
+        let are_booleans = removals.all(|it| matches!(it, Value::Bool(_)));
+        let are_exit_codes = *writes_answer_zero && !are_booleans;
+        let seem_to_say_if_found = removals.are_yes_or_no() && !are_exit_codes;
+
+        // Declared results are the removed values if they are more than yes and no, and some update
+        // wrote one.
+        let may_be_removed_values = removals.are_declared_results && !removals.all(is_yes_or_no);
+        let writes_removed_value = |call: &OpRecord| {
             // The argument of an update. A completion (`End`) has none.
             let value = call
                 .value
@@ -138,25 +162,27 @@ impl NumberAnswers {
                 .filter(|_| call.part != End && !is_query(&call.f));
             value.is_some_and(|it| !is_zero(Some(it)) && removals.values.contains(it))
         };
-        let may_be_values = removals.are_results && !removals.all(is_yes_or_no);
+
         NumberMeanings {
-            has_counts: counts.are_new_values(),
-            has_sums: sums.are_new_values() && !may_count_elements,
-            repeats_amounts: !sums.are_new_values(),
-            has_removal_counts: removals.are_results || count_keys,
-            has_removed_values: may_be_values && pairs.records.iter().any(is_written),
+            increments_return_value: increments.are_new_values(),
+            add_returns_value: adds.are_new_values() && !may_count_elements,
+            repeats_amounts: !adds.are_new_values(),
+            removals_say_if_found: removals.are_declared_results || seem_to_say_if_found,
+            removals_return_value: may_be_removed_values
+                && pairs.records.iter().any(writes_removed_value),
             is_zero_no_answer: *writes_answer_zero,
             ignores_removals: removals.are_ignored,
         }
     }
 
-    /// Asks about the response of deletes if none has ever found its key. It may be a field that
-    /// only other operations set.
+    /// Returns a question for the user if every delete returned `false` or 0. Taken at face value,
+    /// no delete ever found its key, which is unlikely. The response may instead be a field that
+    /// deletes never set.
     pub(super) fn question(&self) -> Option<Question> {
         let (delete, removals) = (self.delete.as_ref()?, &self.removals);
         let is_no = |it: &Value| matches!(it, Value::Bool(false) | Value::Int(0));
         let is_unset = removals.count > 1 && removals.all(is_no);
-        if removals.are_results || !is_unset {
+        if removals.are_declared_results || !is_unset {
             return None;
         }
 
@@ -165,20 +191,21 @@ impl NumberAnswers {
              none had one, or says nothing (none)"
         );
         let answers = ["result", "none"].map(|it| Choice::field(&format!("{delete}.answer"), it));
-        // The question matters only for an invalid verdict, and has no further answers.
-        Some(Question::new(topic, answers).limited_to(false, false))
+        // Ignoring the responses only checks less, so it can only change an invalid verdict.
+        let (is_valid, is_open_ended) = (false, false);
+        Some(Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 }
 
 impl NumberMeanings {
     /// Returns true if a number that `f` returns is the new value of its counter.
     pub(super) fn is_new_value(&self, f: &str) -> bool {
-        self.has_counts && is_count(f) || self.has_sums && is_add(f)
+        (self.increments_return_value && is_count(f)) || (self.add_returns_value && is_add(f))
     }
 
     /// Converts a quoted number into a number, if the response of `f` is checked.
     pub(super) fn parse(&self, f: &str, answer: Value) -> Value {
-        if self.is_new_value(f) || self.has_removal_counts && is_removal(f) {
+        if self.is_new_value(f) || (self.removals_say_if_found && is_removal(f)) {
             return unquote(answer);
         }
         answer
@@ -187,30 +214,32 @@ impl NumberMeanings {
     /// Returns true if the completion of an addition only repeats its amount.
     pub(super) fn is_repeat(&self, op: &PendingAnswer, answer: &Value) -> bool {
         let argument = op.argument.as_ref().unwrap_or(&Value::Null);
-        // With `is_whole`, the response has a field of its own, and so is never a mere repetition.
-        !op.is_whole && !self.is_new_value(&op.f) && repeats(argument, answer)
+        // Only the `value` of a completion repeats the argument. A field such as `result` never
+        // does.
+        !op.has_response_field && !self.is_new_value(&op.f) && repeats(argument, answer)
     }
 
     /// Returns true for a delete that returns the value which its key had.
     pub(super) fn is_removed_value(&self, op: &PendingAnswer) -> bool {
-        self.has_removed_values && is_removal(&op.f) && is_zero(op.argument.as_ref())
+        self.removals_return_value && is_removal(&op.f) && is_zero(op.argument.as_ref())
     }
 
     /// Returns the response of a removal as its specification expects it: the number of keys that
-    /// it removed, or whether it found its element.
+    /// it removed, or whether it found its element. Returns `None` if the response says neither.
     pub(super) fn removal_answer(&self, op: &PendingAnswer, answer: &Value) -> Option<Value> {
         if self.ignores_removals && is_removal(&op.f) {
             // A response that equals the argument only acknowledges, so nothing is checked.
             return Some(op.argument.clone().unwrap_or_default());
         }
-        if !self.has_removal_counts || !is_removal(&op.f) || *answer == Value::Null {
+        if !self.removals_say_if_found || !is_removal(&op.f) || *answer == Value::Null {
             return None;
         }
 
         let was_found = !matches!(answer, Value::Bool(false) | Value::Int(0));
         match &op.argument {
             None | Some(Value::Null) => Some(Value::Int(was_found.into())),
-            Some(element) if !op.is_whole && element == answer => None,
+            // A completion that only repeats the element says nothing.
+            Some(element) if !op.has_response_field && element == answer => None,
             Some(_) => Some(Value::Bool(was_found)),
         }
     }
@@ -218,7 +247,7 @@ impl NumberMeanings {
 
 /// Returns the updates that may have taken effect, with their responses, unless those only repeat
 /// the argument.
-fn own_answers(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value)> {
+fn real_responses(pairs: &PairedRecords) -> impl Iterator<Item = (&OpRecord, &Value)> {
     let ends = pairs.records.iter().zip(&pairs.begins);
     ends.filter_map(|(end, begin)| {
         let (call, answer) = (&pairs.records[(*begin)?], end.result()?);
@@ -249,9 +278,9 @@ pub fn may_be_results<'a>(f: &str, mut answers: impl Iterator<Item = &'a Value>)
         return !answers.all(is_http_code);
     }
     // 200 only acknowledges, and a number that is no HTTP code is checked anyway. Only another
-    // code, such as 201, leaves a doubt.
-    let is_status = |answer: &Value| *answer == Value::Int(200) || !is_http_code(answer);
-    (is_count(f) || is_add(f)) && !answers.all(is_status)
+    // code, such as 201, may be either a status or the new value.
+    let is_ambiguous = |answer: &Value| is_http_code(answer) && *answer != Value::Int(200);
+    (is_count(f) || is_add(f)) && answers.any(is_ambiguous)
 }
 
 fn is_yes_or_no(answer: &Value) -> bool {
@@ -274,7 +303,9 @@ fn is_http_code(answer: &Value) -> bool {
 /// become a negative addition.
 fn repeats(argument: &Value, answer: &Value) -> bool {
     match (argument, answer) {
-        (Value::Int(asked @ ..0), Value::Int(told)) => asked.unsigned_abs() == told.unsigned_abs(),
+        (Value::Int(asked @ ..0), Value::Int(returned)) => {
+            asked.unsigned_abs() == returned.unsigned_abs()
+        }
         _ => argument == answer,
     }
 }

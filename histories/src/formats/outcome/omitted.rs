@@ -1,16 +1,30 @@
-//! Handles files that leave out `false`, as Go does with `omitempty`.
+//! Handles imported logs that leave out `false`, as Go's `omitempty` does. A call without a status
+//! counts as successful by default, so a failed call would pass for a successful one:
 //!
-//! Some calls of an operation say `"ok":true`, none says `false`, and the others say nothing. The
-//! silent calls have probably failed, but the user has to confirm that. No question is needed if
-//! the field is the operation's *own*, which means that only this kind of operation sets it, as
-//! only a cas sets `swapped`.
+//! ```text
+//! {"op":"put","ok":true}
+//! {"op":"put"}                            perhaps "ok":false
+//! {"op":"cas","ok":true,"swapped":true}
+//! {"op":"cas","ok":true}                  surely "swapped":false
+//! ```
+//!
+//! The sign is a boolean field that some calls of an operation have as `true`, while others lack
+//! it, and no record has it as `false`. There are two kinds of such fields:
+//!
+//! - A *specific* field belongs to one kind of operation: `swapped` to a cas, and `acquired` or
+//!   `granted` to a lock. A call that lacks it counts as failed.
+//! - A *general* field, such as `ok`, may be missing for other reasons. A *silent* call, which has
+//!   no field with an outcome, leads to a question. The user answers it with a flag such as
+//!   `--outcome without-ok=fail`.
+//!
+//! `words` interprets status fields, and holds the user's flags.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Meanings;
 use super::answer::wrapped_value;
 use super::status_words::{
-    Meaning, StatusField, StatusKind, Vocabulary, is_nothing, is_of_some_operations,
+    Meaning, StatusField, StatusKind, Vocabulary, is_nothing, is_specific_to_operations,
 };
 use crate::formats::fields::{Field, OpRecord, RecordPart, is_cas};
 use crate::formats::pairs::PairedRecords;
@@ -21,16 +35,16 @@ const CAS_ANSWER: &str = "cas.answer";
 
 #[derive(Default)]
 pub(in crate::formats) struct OmittedFalse {
-    /// For each operation that some field confirmed with `true`, that field.
-    confirmed: BTreeMap<String, String>,
-    /// The operations with a call of which no field gives the outcome.
-    silent: BTreeSet<String>,
-    /// Like `confirmed`, for fields that only some operations have. `lacking_own` has the
-    /// operations with a call that lacked all such fields.
-    confirmed_by_own: BTreeMap<String, String>,
-    lacking_own: BTreeSet<String>,
-    /// The fields that were false somewhere. For these, the recorder evidently prints `false`.
-    printed: BTreeSet<String>,
+    /// For each operation, a general field that one of its calls had as `true`.
+    true_general_fields: BTreeMap<String, String>,
+    /// The operations that have a silent call.
+    have_silent_call: BTreeSet<String>,
+    /// For each operation, a specific field that one of its calls had as `true`.
+    true_specific_fields: BTreeMap<String, String>,
+    /// The operations that have a call without any specific field.
+    lack_specific_field: BTreeSet<String>,
+    /// The fields that were `false` somewhere. The recorder evidently does not leave these out.
+    fields_seen_false: BTreeSet<String>,
     /// True if some cas has a response of its own. Also true if some cas was recorded as a write
     /// with a condition, whose outcome already says whether it has swapped.
     pub(in crate::formats) has_cas_answer: bool,
@@ -45,68 +59,78 @@ struct End<'a> {
 impl OmittedFalse {
     pub(super) fn observe(&mut self, pairs: &PairedRecords, words: &mut Vocabulary) {
         for end in (0..pairs.records.len()).filter_map(|at| End::at(pairs, at)) {
-            let mut has_own = false;
+            let mut has_specific_field = false;
             for (field, truth) in end.confirmations() {
-                let is_own = is_of_some_operations(field);
-                has_own |= is_own;
-                let confirmed = match is_own {
-                    true => &mut self.confirmed_by_own,
-                    false => &mut self.confirmed,
+                let is_specific = is_specific_to_operations(field);
+                has_specific_field |= is_specific;
+                let true_fields = match is_specific {
+                    true => &mut self.true_specific_fields,
+                    false => &mut self.true_general_fields,
                 };
-                if !truth && !self.printed.contains(field) {
-                    self.printed.insert(field.to_owned());
-                } else if truth && !confirmed.contains_key(end.f) {
-                    confirmed.insert(end.f.to_owned(), field.to_owned());
+                if !truth && !self.fields_seen_false.contains(field) {
+                    self.fields_seen_false.insert(field.to_owned());
+                } else if truth && !true_fields.contains_key(end.f) {
+                    true_fields.insert(end.f.to_owned(), field.to_owned());
                 }
             }
 
             self.has_cas_answer =
-                self.has_cas_answer || is_cas(end.f) && (has_own || end.has_answer());
-            if !has_own && !self.lacking_own.contains(end.f) {
-                self.lacking_own.insert(end.f.to_owned());
+                self.has_cas_answer || (is_cas(end.f) && (has_specific_field || end.has_answer()));
+            if !has_specific_field && !self.lack_specific_field.contains(end.f) {
+                self.lack_specific_field.insert(end.f.to_owned());
             }
-            if !self.silent.contains(end.f) && end.is_silent(words) {
-                self.silent.insert(end.f.to_owned());
+            if !self.have_silent_call.contains(end.f) && end.is_silent(words) {
+                self.have_silent_call.insert(end.f.to_owned());
             }
         }
     }
 
     /// Returns true if some calls lack a field that others have as true.
     pub(in crate::formats) fn is_suspected(&self) -> bool {
-        let mut lacking = self.lacking_own.iter();
-        self.field().is_some() || lacking.any(|f| self.own_field(f).is_some())
+        let mut lacking = self.lack_specific_field.iter();
+        self.omitted_general_field().is_some()
+            || lacking.any(|f| self.omitted_specific_field(f).is_some())
     }
 
-    fn field(&self) -> Option<&str> {
-        let mut fields = self.silent.iter().filter_map(|f| self.confirmed.get(f));
+    /// Returns a general field that the log seems to leave out when it is `false`.
+    fn omitted_general_field(&self) -> Option<&str> {
+        let operations = self.have_silent_call.iter();
+        let mut fields = operations.filter_map(|f| self.true_general_fields.get(f));
         fields
-            .find(|it| !self.printed.contains(*it))
+            .find(|it| !self.fields_seen_false.contains(*it))
             .map(String::as_str)
     }
 
-    fn own_field(&self, f: &str) -> Option<&str> {
-        let confirmed = self
-            .confirmed_by_own
+    /// Returns the specific field of the operation `f`, if the log has it as `true` but never as
+    /// `false`.
+    fn omitted_specific_field(&self, f: &str) -> Option<&str> {
+        let field = self
+            .true_specific_fields
             .get(f)
-            .filter(|it| !self.printed.contains(*it));
-        confirmed.map(String::as_str)
+            .filter(|it| !self.fields_seen_false.contains(*it));
+        field.map(String::as_str)
     }
 
-    /// Asks whether a cas without a response has swapped. If no cas has ever swapped, no record
-    /// shows that `swapped` is left out. Call this only if no read has returned the new value of
-    /// any cas, because such a read would prove a swap.
+    /// Covers a case without the usual sign: if every cas has failed, `swapped` never appears in
+    /// the log at all. Returns a question with two answers for a cas without a response. With
+    /// `--field cas.answer=none` it has swapped, as the import assumes. With `--field
+    /// cas.answer=result` it has returned `false`.
+    ///
+    /// Use this only if no read has returned the new value of any cas, because such a read would
+    /// prove a swap.
     pub(in crate::formats) fn ask_about_cas(&self, meanings: &Meanings) -> Option<Question> {
         let topic = "whether a cas without a response has swapped (none), although no read returned its \
                      value, or its response is a `false` that was left out (result)";
         let answers = ["none", "result"].map(|it| Choice::field(CAS_ANSWER, it));
-        let is_open = !self.has_cas_answer && self.printed.is_empty();
-        // The question matters only for an invalid verdict, and has no further answers.
-        (is_open && meanings.field(CAS_ANSWER).is_none())
-            .then(|| Question::new(topic, answers).limited_to(false, false))
+        let may_be_omitted = !self.has_cas_answer && self.fields_seen_false.is_empty();
+        // Swaps that never happened show up as violations, so ask only if the verdict is invalid.
+        let (is_valid, is_open_ended) = (false, false);
+        (may_be_omitted && meanings.field(CAS_ANSWER).is_none())
+            .then(|| Question::new(topic, answers).limited_to(is_valid, is_open_ended))
     }
 
-    /// Gives the calls that lack the field the outcome that the user has named, or else returns the
-    /// question.
+    /// Sets the outcomes of the calls that lack an omitted field. Returns the question about silent
+    /// calls, unless the user has answered it.
     pub(super) fn resolve(
         &self,
         pairs: &mut PairedRecords,
@@ -124,7 +148,7 @@ impl OmittedFalse {
             pairs.records[at].kind = outcome.or(pairs.records[at].kind);
         }
 
-        let field = self.field()?;
+        let field = self.omitted_general_field()?;
         let word = word_for(field);
         let topic = format!(
             "what became of the calls that lack `{field}`, which others have as true and none as false"
@@ -137,18 +161,26 @@ impl OmittedFalse {
             .then(|| Question::new(topic, answers))
     }
 
+    /// Returns the outcome of a call that lacks an omitted field; `None` if its outcome stays as it
+    /// is.
     fn outcome_of(&self, end: &End<'_>, words: &mut Vocabulary) -> Option<Kind> {
-        if let Some(own) = self.own_field(end.f)
-            && end.statuses().all(|(_, field, _)| field != own)
+        if let Some(specific) = self.omitted_specific_field(end.f)
+            && end.statuses().all(|(_, field, _)| field != specific)
             && end.seems_successful(words)
         {
             // The call lacks the field that would confirm it, such as `swapped`, so that field was
             // false.
-            return words.user_outcome(&word_for(own)).or(Some(Kind::Fail));
+            return words.user_outcome(&word_for(specific)).or(Some(Kind::Fail));
         }
 
-        let is_meant = self.confirmed.contains_key(end.f) && end.is_silent(words);
-        words.user_outcome(&word_for(self.field().filter(|_| is_meant)?))
+        // A silent call changes only if the user has said what became of such calls.
+        let lacks_general_field =
+            self.true_general_fields.contains_key(end.f) && end.is_silent(words);
+        if !lacks_general_field {
+            return None;
+        }
+        let general = self.omitted_general_field()?;
+        words.user_outcome(&word_for(general))
     }
 }
 
@@ -156,10 +188,10 @@ impl OmittedFalse {
 fn fill_cas_answers(pairs: &mut PairedRecords, words: &mut Vocabulary) {
     for at in 0..pairs.records.len() {
         let lacks_answer = |end: End<'_>| {
-            let has_own = end
+            let has_specific_field = end
                 .statuses()
-                .any(|(_, field, _)| is_of_some_operations(field));
-            is_cas(end.f) && !has_own && !end.has_answer() && end.seems_successful(words)
+                .any(|(_, field, _)| is_specific_to_operations(field));
+            is_cas(end.f) && !has_specific_field && !end.has_answer() && end.seems_successful(words)
         };
         if End::at(pairs, at).is_some_and(lacks_answer) {
             pairs.records[at].answer = Some(Value::Bool(false));
@@ -185,16 +217,18 @@ impl<'a> End<'a> {
         Some(End { f, record })
     }
 
+    /// Returns the kind, the name and the value of each status field, in the record or inside its
+    /// response.
     fn statuses(&self) -> impl Iterator<Item = (StatusKind, &'a str, &'a Value)> {
-        let own = self.record.extras().statuses.iter();
-        let own = own.map(|it| (it.kind, it.name.as_str(), &it.value));
+        let of_record = self.record.extras().statuses.iter();
+        let of_record = of_record.map(|it| (it.kind, it.name.as_str(), &it.value));
         let answer = self
             .record
             .result()
             .and_then(Value::as_map)
             .into_iter()
             .flatten();
-        own.chain(
+        of_record.chain(
             answer.filter_map(|(name, value)| match Field::named(name)? {
                 Field::Status(kind) => Some((kind, name.as_str(), value)),
                 _ => None,
@@ -210,8 +244,9 @@ impl<'a> End<'a> {
         })
     }
 
-    /// Returns true if no field gives the outcome. An error that was never set says nothing. Nor
-    /// does the status of a cas, which is the same whether it has swapped or not.
+    /// Returns true if no field gives the outcome. An empty field, such as `"error":null`, gives
+    /// none. For a cas, nor does a status such as 200, which is the same whether it has swapped or
+    /// not.
     fn is_silent(&self, words: &mut Vocabulary) -> bool {
         if is_cas(self.f) {
             return !self.has_answer()
@@ -237,6 +272,8 @@ impl<'a> End<'a> {
         )
     }
 
+    /// Returns true if the call has ended, and no status reports a failure or a doubt. The field
+    /// `found` does not count, because it is about the key, and not about the call.
     fn seems_successful(&self, words: &mut Vocabulary) -> bool {
         let statuses = self
             .statuses()

@@ -1,8 +1,24 @@
-//! Translates status words and codes, such as `timeout` or `409`, into outcomes.
+//! Translates the statuses in an imported log, such as `timeout` or `409`, into outcomes. `fail`
+//! means that the operation certainly never happened. Anything that leaves a doubt, such as a
+//! timeout, is `info`.
 //!
-//! A word is known from `words.txt`, or because the user said what it means ([`Meanings`]). Any
-//! other word raises a question. `fail` means that the operation certainly never happened. Anything
-//! that leaves a doubt, such as a timeout, is `info`.
+//! A `Vocabulary` works on three levels. `classify` takes one text. `classify_field` takes one
+//! field, whose name matters too: 5 in `grpc_code` differs from 5 in `exit_code`. `combine` takes
+//! all status fields of a call.
+//!
+//! The user's flags ([`Meanings`]) come first. Other words are looked up in `words.txt`, whose
+//! lines have the form `LIST GROUP: WORDS`, as in `outcome info: timeout cancelled`. The lookup
+//! uses the *plain* form of a text: in lower case, with only its letters and digits. These lists
+//! matter here:
+//!
+//! | list | holds |
+//! |---|---|
+//! | `outcome` | whole words, grouped by their outcome |
+//! | `part` | phrases that give an outcome within a longer message, such as `deadline` |
+//! | `absent` | whole words (`word`) and phrases (`part`) for "not found" |
+//! | `nothing`, `noerror` | words for an empty value, and for an error that is none |
+//!
+//! If the outcome depends on an unrecognised word, the import stops and asks the user.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -24,8 +40,9 @@ pub enum StatusKind {
     Status,
     /// A flag that the operation took effect.
     Ok,
-    /// A flag that the operation failed. `Info` flags an unknown outcome.
+    /// A flag that the operation failed.
     Fail,
+    /// A flag that the outcome is unknown, such as `timed_out`.
     Info,
     /// A field such as `timeout`. If it is `true`, time ran out. A number is only the call's time
     /// limit, and says nothing about the outcome.
@@ -64,12 +81,12 @@ impl StatusField {
         text.filter(|text| !is_nothing(text))
     }
 
-    /// Returns true if the field belongs to some operations only, and says yes. These fields are
-    /// `swapped` for a cas, and `acquired` and `granted` for a lock.
+    /// Returns true for `"swapped":true`, and for its counterparts on a lock, `acquired` and
+    /// `granted`.
     pub fn says_swapped(&self) -> bool {
         self.kind == StatusKind::Ok
             && self.value == Value::Bool(true)
-            && is_of_some_operations(&self.name)
+            && is_specific_to_operations(&self.name)
     }
 
     /// Returns whether the response was replayed, if the field says so.
@@ -89,7 +106,7 @@ pub enum Meaning {
     Absent,
     /// A vague failure, such as `false` or `error`. Other fields may give a more exact outcome.
     Wrong(Kind),
-    /// An unknown word.
+    /// An unrecognised word. This is not an unknown outcome, which is `Outcome(Kind::Info)`.
     Unknown,
 }
 
@@ -108,13 +125,14 @@ pub fn retain_statuses(statuses: &mut Vec<StatusField>, f: &str) -> Option<Statu
     found.filter(|_| is_answer)
 }
 
-/// Returns true if only some operations set a field of this name.
-pub(super) fn is_of_some_operations(field: &str) -> bool {
+/// Returns true if only some operations set a field of this name, as with `swapped`.
+pub(super) fn is_specific_to_operations(field: &str) -> bool {
+    // Any other field applies to every operation, even to one without a name.
     !is_about(field, "")
 }
 
-/// Returns true if a status field applies to the operation `f`. Go's structs have all fields in
-/// every record.
+/// Returns true if a status field applies to the operation `f`. A Go program logs one struct for
+/// all operations, so every write may have `"swapped":false`. That must not make the write fail.
 fn is_about(field: &str, f: &str) -> bool {
     match &*normalize(field) {
         "swapped" => is_cas(f),
@@ -128,14 +146,15 @@ fn is_about(field: &str, f: &str) -> bool {
 
 /// Returns true if a message says that the requested key or element does not exist.
 fn is_absent(plain: &str) -> bool {
-    let has_part = |(kind, part)| kind == "part" && plain.contains(part);
+    let has_part = |(group, part)| group == "part" && plain.contains(part);
     // The words in `way` name things that are looked up on the way to the object, such as a leader
     // or a host. "Leader not found" says nothing about the key.
     let is_about_way = || synonyms::words_in("way").any(|(_, part)| plain.contains(part));
-    synonyms::means("absent", "word", plain)
-        || synonyms::words_in("absent").any(has_part) && !is_about_way()
+    let is_whole_word = synonyms::means("absent", "word", plain);
+    is_whole_word || (synonyms::words_in("absent").any(has_part) && !is_about_way())
 }
 
+/// Returns true for an empty text, or a word for an empty value, such as `null` or `N/A`.
 pub fn is_nothing(text: &str) -> bool {
     let text = text.trim();
     text.is_empty()
@@ -169,6 +188,9 @@ fn http_outcome(number: i64) -> Option<Kind> {
     })
 }
 
+/// Returns true for the HTTP codes that are in common use. This decides whether an unlabelled
+/// number may be a code at all, so it is narrower than `http_outcome`, which interprets a known
+/// status.
 pub(super) fn is_http(number: i64) -> bool {
     matches!(number, 200..=208 | 226 | 300..=308 | 400..=418 | 421..=431 | 451 | 499 | 500..=511)
 }
@@ -181,11 +203,16 @@ fn sql_state(text: &str) -> Option<Kind> {
         return None;
     }
     Some(match (text, &text[..2]) {
+        // The statement's completion is unknown, or the server was shut down or has crashed.
         ("40003" | "57P01" | "57P02", _) => Kind::Info,
         // The connection was never established.
         ("08001" | "08004", _) => Kind::Fail,
+        // Success, and success with a warning.
         (_, "00" | "01") => Kind::Ok,
+        // Errors of the connection, the system, the server's internals and the driver.
         (_, "08" | "58" | "XX" | "HY") => Kind::Info,
+        // The server refused the statement: for example, for bad data (22), a constraint (23), a
+        // rollback (40), its syntax (42), or a lack of resources (53).
         (
             _,
             "21" | "22" | "23" | "25" | "27" | "28" | "40" | "42" | "44" | "53" | "54" | "55"
@@ -217,7 +244,8 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
         return Some(kind);
     }
     if let Some((kind, part)) = synonyms::words_in("part").find(|(_, part)| plain.contains(part)) {
-        // A phrase for a failure does not count if another word of the message casts doubt on it.
+        // A phrase for a failure does not count next to a word from the list `doubt`, as in `no
+        // conflict` or `aborted after send`.
         let mut beside = text.split(|letter: char| !letter.is_alphanumeric());
         let is_doubted = beside.any(|word| {
             let word = self::normalize(word);
@@ -231,7 +259,8 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
     let name = self::normalize(name.rsplit('.').next().filter(|name| !name.contains(' '))?);
     let without = |suffix| name.strip_suffix(suffix);
     let name = without("exception").or(without("error")).unwrap_or(&name);
-    // A bare word such as `failed` says too little if it only begins a longer message.
+    // The list `bare` has words such as `failed`, which say too little if they only begin a longer
+    // message.
     outcome_word(name).filter(|kind| *kind != Kind::Ok && !synonyms::means("bare", "word", name))
 }
 
@@ -239,7 +268,8 @@ fn message_outcome(text: &str, plain: &str) -> Option<Kind> {
 #[derive(Debug, Default)]
 pub struct Vocabulary {
     pub meanings: Rc<Meanings>,
-    taken: BTreeSet<(Kind, String)>,
+    /// The first few words that counted as `fail` or `info`, for the note in `summary`.
+    classified_words: BTreeSet<(Kind, String)>,
     /// A word with the outcome that it has in the current call only. `resolve_outcomes` sets it
     /// from a flag such as `--outcome write:timeout=fail`.
     pub(super) of_call: Option<(String, Kind)>,
@@ -263,9 +293,10 @@ impl Vocabulary {
     pub fn unused_note(&self, names: &[String]) -> Option<String> {
         let names: BTreeSet<_> = names.iter().map(|name| normalize(name)).collect();
         let mut fields = self.meanings.fields.keys();
-        // The fields of responses, such as `delete.answer`, and those of nested objects are not
-        // among the names. So assume that a response's field exists.
+        // A name such as `delete.answer` stands for a response. Like the fields of nested objects,
+        // it is not among `names`, so assume that it exists.
         let is_used = |name: &String| names.contains(name) || name.ends_with("answer");
+        // `--field NAME=none` only ignores a field, so it does no harm if there is none.
         let name = fields.find(|it| !is_used(it) && self.meanings.fields[*it] != "none")?;
         Some(format!(
             "no record has a field `{name}`, so --field says nothing of it"
@@ -281,6 +312,7 @@ impl Vocabulary {
         self.meanings.operations.get(word).map(String::as_str)
     }
 
+    /// Returns the outcome that the user has given this word with `--outcome`, if any.
     pub fn user_outcome(&self, word: &str) -> Option<Kind> {
         if let Some((marked, kind)) = &self.of_call
             && *marked == word.to_lowercase()
@@ -337,6 +369,7 @@ impl Vocabulary {
             return Meaning::Nothing;
         }
         let number = text.trim().parse::<i64>().ok();
+        // The value as a yes or a no, if it is one.
         let truth = match (value, number) {
             (Value::Bool(truth), _) => Some(*truth),
             (_, Some(0)) => Some(false),
@@ -404,17 +437,31 @@ impl Vocabulary {
         found
     }
 
-    /// Combines all status fields of an operation; `Nothing` if none says anything. Asks about an
-    /// unknown word if the outcome depends on it.
+    /// Combines all status fields of an operation. They may disagree, so the first rule that
+    /// applies wins:
+    ///
+    /// | the fields have | example | result |
+    /// |---|---|---|
+    /// | 1. a definite `fail` or `info` | `"status":503` | that outcome |
+    /// | 2. a status or an error for "not found" | `"status":404` | `Absent` |
+    /// | 3. an error that is `fail` or `info` | `"error":"timeout"` | that outcome |
+    /// | 4. an unrecognised error, and no clear success | `"error":"oops"` | `info` |
+    /// | 5. a false `found`, and no vague failure | `"found":false` | `Absent` |
+    /// | 6. a vague failure | `"ok":false` | its outcome |
+    /// | 7. a success | `"status":200` | `ok` |
+    /// | 8. an unrecognised word | `"status":"LIMBO"` | an error that asks the user |
+    ///
+    /// If no field says anything, the result is `Nothing`.
     pub(in crate::formats) fn combine(
         &mut self,
         statuses: &[StatusField],
         place: Position,
     ) -> ParseResult<Meaning> {
-        // `sure` is the outcome from definite statuses, `wrong` that from vague words for a
-        // failure, and `other` the first unknown word.
-        let (mut sure, mut wrong, mut error) = (None, None, Meaning::Nothing);
-        let (mut is_absent, mut is_not_found, mut other) = (false, false, None);
+        // The outcome of the definite statuses, and that of the vague words for a failure.
+        let (mut definite, mut vague) = (None, None);
+        let mut error = Meaning::Nothing;
+        let (mut says_not_found, mut is_found_flag_false) = (false, false);
+        let mut unrecognised = None;
         for StatusField { kind, name, value } in statuses {
             let is_error = *kind == StatusKind::Error;
             let meaning = self.classify_field(*kind, value);
@@ -426,29 +473,29 @@ impl Vocabulary {
             }
             match meaning {
                 Meaning::Nothing => {}
+                // Among several errors, one with a definite outcome replaces the others.
                 known @ Meaning::Outcome(_) if is_error => error = known,
                 _ if is_error && error != Meaning::Nothing => {}
                 Meaning::Unknown | Meaning::Wrong(_) if is_error => error = Meaning::Unknown,
-                // An unknown outcome outweighs the others.
-                Meaning::Outcome(kind) => sure = sure.max(Some(kind)),
-                Meaning::Wrong(kind) => wrong = wrong.max(Some(kind)),
-                Meaning::Absent if *kind == StatusKind::Found => is_not_found = true,
-                Meaning::Absent => is_absent = true,
-                Meaning::Unknown => other = other.or(Some((name, value))),
+                // `info` outweighs `fail`, which outweighs `ok`.
+                Meaning::Outcome(kind) => definite = definite.max(Some(kind)),
+                Meaning::Wrong(kind) => vague = vague.max(Some(kind)),
+                Meaning::Absent if *kind == StatusKind::Found => is_found_flag_false = true,
+                Meaning::Absent => says_not_found = true,
+                Meaning::Unknown => unrecognised = unrecognised.or(Some((name, value))),
             }
         }
-        // A definite status outranks the error's text, which outranks vague words.
-        Ok(match (sure, error) {
+
+        Ok(match (definite, error) {
             (Some(kind @ (Kind::Fail | Kind::Info)), _) => Meaning::Outcome(kind),
-            _ if is_absent => Meaning::Absent,
+            _ if says_not_found => Meaning::Absent,
             (_, Meaning::Outcome(kind @ (Kind::Fail | Kind::Info))) => Meaning::Outcome(kind),
-            // An unknown error leaves the outcome unknown.
+            // Rule 4: there is no success, or a vague failure contradicts it.
             (None, Meaning::Unknown) => Meaning::Outcome(Kind::Info),
-            (Some(_), Meaning::Unknown) if wrong.is_some() => Meaning::Outcome(Kind::Info),
-            // "Not found" counts only if the call did not go wrong, because a failed call finds
-            // nothing either.
-            _ if is_not_found && wrong.is_none() => Meaning::Absent,
-            _ => match (wrong.or(sure), other) {
+            (Some(_), Meaning::Unknown) if vague.is_some() => Meaning::Outcome(Kind::Info),
+            // Rule 5 ranks below rule 2, because a call that went wrong has `"found":false` too.
+            _ if is_found_flag_false && vague.is_none() => Meaning::Absent,
+            _ => match (vague.or(definite), unrecognised) {
                 (Some(kind), _) => Meaning::Outcome(kind),
                 (None, None) => Meaning::Nothing,
                 (None, Some((name, value))) => {
@@ -492,8 +539,8 @@ impl Vocabulary {
         let Some(kind) = kind else {
             return Meaning::Unknown;
         };
-        if kind != Kind::Ok && self.taken.len() <= SHOWN_MAX && truncate(word) == word {
-            self.taken.insert((kind, word.to_owned()));
+        if kind != Kind::Ok && self.classified_words.len() <= SHOWN_MAX && truncate(word) == word {
+            self.classified_words.insert((kind, word.to_owned()));
         }
         Meaning::Outcome(kind)
     }
@@ -501,7 +548,7 @@ impl Vocabulary {
     /// Returns a note that says which words were taken for which outcome.
     pub fn summary(&self) -> Option<String> {
         let of = |(kind, what): (Kind, &str)| {
-            let words = self.taken.iter().filter(|(of, _)| *of == kind);
+            let words = self.classified_words.iter().filter(|(of, _)| *of == kind);
             let words: Vec<String> = words.map(|(_, word)| format!("`{word}`")).collect();
             (!words.is_empty()).then(|| format!("{} treated as {what}", words.join(", ")))
         };

@@ -1,8 +1,17 @@
-//! Infers the units of a file whose calls have one time and a duration.
+//! Infers the units of an imported log whose calls have one time and a duration, as in
+//! `{"start":1700000000123,"took":2}`. The import has to add the two numbers. With too small a unit
+//! for the duration, the call ends too early, which causes false violations. Too large a unit hides
+//! real ones.
 //!
-//! Only the ratio of the two units matters. Names and dates may fix it. A large number proves
-//! nothing: for about an hour after each boot, nanoseconds since boot look like milliseconds since 1970.
-//! So each ratio is [checked against the log](super::fit), and the user is asked if several fit.
+//! Only the `Ratio` of the two units matters. `decide` finds it in these steps:
+//!
+//! 1. If names such as `start_ms`, or the forms of the values, give both units, use them.
+//! 2. Otherwise [test each possible ratio against the log](super::fit). If only one fits, use it.
+//! 3. Otherwise use the ratio that a person would expect, unless another one is a serious rival.
+//! 4. Otherwise stop, and ask the user.
+//!
+//! The size of a time is a hint, but no proof. For about an hour after each boot, nanoseconds since
+//! boot look like milliseconds since 1970.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -28,7 +37,8 @@ const NANOSECONDS: Unit = 3;
 /// from a boot.
 const RECENT: std::ops::Range<f64> = 1.4e9..2.5e9;
 
-/// The power of a thousand that converts a duration to the unit of the times.
+/// An exponent: a duration times 1000 to this power is in the unit of the times. With times in
+/// nanoseconds and durations in milliseconds, it is 2. A larger ratio makes the calls longer.
 pub(super) type Ratio = i32;
 
 /// The two fields that say when a call was, with the units that are certain.
@@ -66,7 +76,7 @@ impl TimeFields {
 
         let named_unit = |name| {
             let declared = meanings.field(name).and_then(unit_of_field);
-            declared.or_else(|| unit_of_field(name)).map(unit_with)
+            declared.or_else(|| unit_of_field(name)).map(unit_of_length)
         };
         let fields = TimeFields {
             time: time.name.to_string(),
@@ -130,12 +140,13 @@ pub(super) fn factor_of(ratio: Ratio) -> f64 {
     1000_f64.powi(ratio)
 }
 
-fn unit_with(seconds: f64) -> Unit {
+/// Returns the unit that lasts this many seconds, such as milliseconds for 0.001.
+fn unit_of_length(seconds: f64) -> Unit {
     (-seconds.log10() / 3.0).round() as Unit
 }
 
 fn name_of(unit: Unit) -> &'static str {
-    let found = SCALES.iter().find(|(_, it)| unit_with(*it) == unit);
+    let found = SCALES.iter().find(|(_, it)| unit_of_length(*it) == unit);
     found.expect("each unit has a name").0
 }
 
@@ -162,31 +173,31 @@ pub(super) fn decide(
 ) -> ParseResult<(DurationScale, Option<String>)> {
     let first = with_durations(records).next();
     let (record, duration) = first.expect("only a file with durations needs their unit");
-    // Times are held in billionths. Dividing by `UNIT` gives the number as it was written.
+    // Records hold each time multiplied by `UNIT`. Get the number as it was written.
     let time = record.begin.or(record.end).unwrap_or(0) as f64 / UNIT as f64;
     let ticks_per_second = epoch_ticks_per_second(time).filter(|it| RECENT.contains(&(time / it)));
     let units = Units {
         fields: &duration.fields,
-        of_durations: duration.unit(),
-        since_1970: ticks_per_second.map(|it| unit_with(1.0 / it)),
+        duration_unit: duration.unit(),
+        since_1970: ticks_per_second.map(|it| unit_of_length(1.0 / it)),
         has_fractions: clock.resolution.has_fractions(),
     };
-    if let (Some(times), Some(_)) = (units.fields.time_unit, units.of_durations) {
+    if let (Some(times), Some(_)) = (units.fields.time_unit, units.duration_unit) {
         return Ok((DurationScale::OfTimes(times), None));
     }
 
     // Otherwise, see which ratios the log allows, and ask if no single one stands out.
-    let fit = Fit::of(records, units.of_durations, clock, are_sessions);
+    let fit = Fit::of(records, units.duration_unit, clock, are_sessions);
     let fitting = units.fitting_ratios(&fit);
     let ratio = match fitting[..] {
         [only] => only,
-        _ => match units.usual_ratio(&fitting, &fit) {
-            Some(usual) => usual,
+        _ => match units.unrivalled_expected_ratio(&fitting, &fit) {
+            Some(expected) => expected,
             None => return units.ask(record.place, &fitting),
         },
     };
 
-    let scale = match units.of_durations {
+    let scale = match units.duration_unit {
         Some(unit) => DurationScale::OfTimes(unit + ratio),
         None => DurationScale::Ratio(ratio),
     };
@@ -194,43 +205,61 @@ pub(super) fn decide(
     Ok((scale, (!is_expected).then(|| units.describe(ratio))))
 }
 
+/// Returns true if a `larger` ratio explains the log well enough to doubt the `expected` one, which
+/// takes the times to count from 1970. Under the larger ratio, they count from a boot, in a finer
+/// unit.
+fn is_rival_of_epoch(larger: Ratio, expected: Ratio, fit: &Fit) -> bool {
+    // The larger ratio keeps the clients busy, and the expected one leaves them idle. It surely
+    // does so if it makes the calls a million times shorter.
+    let is_expected_idle = larger > expected + 1 || fit.may_be_idle(expected);
+    if is_expected_idle && fit.fills_gaps(larger) {
+        return true;
+    }
+    // Or the larger ratio predicts the times between calls better. Or, with the next smaller ratio,
+    // reads would end before their writes begin.
+    fit.is_favoured(larger) || fit.reads_the_future(larger - 1)
+}
+
 /// The evidence in a file about its units.
 struct Units<'a> {
     fields: &'a TimeFields,
-    of_durations: Option<Unit>,
+    /// The unit of the first duration, if its field's name or its value gives one.
+    duration_unit: Option<Unit>,
     /// The unit in which the first time is a recent time since 1970.
     since_1970: Option<Unit>,
+    /// True if some time has digits after the point.
     has_fractions: bool,
 }
 
 impl Units<'_> {
     /// Returns the unit of the times if it is certain, or if they count from 1970.
-    fn likely_of_times(&self) -> Option<Unit> {
+    fn likely_time_unit(&self) -> Option<Unit> {
         self.fields.time_unit.or(self.since_1970)
     }
 
-    /// The units of times and of durations that have this ratio, if any are possible.
-    fn with_ratio(&self, ratio: Ratio) -> Option<(Unit, Unit)> {
+    /// Returns a unit of the times and a unit of the durations that have this ratio, and that agree
+    /// with the units that are certain. Prefers the likely unit of the times.
+    fn units_for_ratio(&self, ratio: Ratio) -> Option<(Unit, Unit)> {
         // No clock has fractions of nanoseconds.
         let finest = NANOSECONDS - i32::from(self.has_fractions);
         let is_possible = |&(times, durations): &(Unit, Unit)| {
             self.fields
                 .time_unit
                 .map_or(times <= finest, |it| it == times)
-                && self.of_durations.is_none_or(|it| it == durations)
+                && self.duration_unit.is_none_or(|it| it == durations)
                 && (SECONDS..=NANOSECONDS).contains(&durations)
         };
-        let of_times = self.likely_of_times().into_iter();
+        let of_times = self.likely_time_unit().into_iter();
         let pairs = of_times
             .chain(SECONDS..=NANOSECONDS)
             .map(|it| (it, it - ratio));
         pairs.into_iter().find(is_possible)
     }
 
-    /// Returns the ratio that a reader would assume. If the times do not count from 1970, both
+    /// Returns the ratio that a person would assume. If the times do not count from 1970, both
     /// fields are taken to share a unit.
     fn expected_ratio(&self) -> Option<Ratio> {
-        match (self.likely_of_times(), self.of_durations) {
+        match (self.likely_time_unit(), self.duration_unit) {
             (Some(times), Some(durations)) => Some(times - durations),
             // Next to a time since 1970, a duration may well have any unit.
             (Some(_), None) if self.since_1970.is_some() => None,
@@ -240,18 +269,20 @@ impl Units<'_> {
 
     /// Returns true if the expected ratio rests on a time since 1970 and on the name of the
     /// duration.
-    fn is_by_epoch(&self) -> bool {
-        self.since_1970.is_some() && self.of_durations.is_some()
+    fn has_strong_expectation(&self) -> bool {
+        self.since_1970.is_some() && self.duration_unit.is_some()
     }
 
     /// The ratios that the log does not contradict, from the largest.
     fn fitting_ratios(&self, fit: &Fit) -> Vec<Ratio> {
         let all = (-NANOSECONDS..=NANOSECONDS).rev();
-        let possible = Vec::from_iter(all.filter(|it| self.with_ratio(*it).is_some()));
+        let possible = Vec::from_iter(all.filter(|it| self.units_for_ratio(*it).is_some()));
 
-        // With such strong evidence for a ratio, keep it even if a client's calls would overlap.
-        // Threads that share the client's name can explain that.
-        let is_protected = |ratio| self.is_by_epoch() && self.expected_ratio() == Some(ratio);
+        // Drop the ratios under which a client's calls would be far too long. Keep a strongly
+        // expected one anyway, because threads that share the client's name can explain the
+        // overlaps.
+        let is_protected =
+            |ratio| self.has_strong_expectation() && self.expected_ratio() == Some(ratio);
         let mut fitting = possible.clone();
         fitting.retain(|it| is_protected(*it) || !fit.is_too_long(*it));
 
@@ -261,13 +292,15 @@ impl Units<'_> {
             return vec![confirmed];
         }
 
-        let longer = fitting.clone();
         // A ratio under which reads end before their writes begin is too small, and so are all
-        // below it.
-        let is_too_short = |ratio| longer.contains(&(ratio + 1)) && fit.reads_the_future(ratio);
-        if let Some(&short) = longer.iter().find(|it| is_too_short(**it)) {
-            fitting.retain(|it| *it > short || is_protected(*it));
+        // below it. That counts only if the next larger ratio is still a candidate.
+        let candidates = fitting.clone();
+        let is_too_small = |ratio| candidates.contains(&(ratio + 1)) && fit.reads_the_future(ratio);
+        if let Some(&too_small) = candidates.iter().find(|it| is_too_small(**it)) {
+            fitting.retain(|it| *it > too_small || is_protected(*it));
         }
+
+        // If the log contradicts every ratio, the tests are no help.
         if fitting.is_empty() {
             possible
         } else {
@@ -276,34 +309,30 @@ impl Units<'_> {
     }
 
     /// Returns the expected ratio, unless another one explains the log as well.
-    fn usual_ratio(&self, fitting: &[Ratio], fit: &Fit) -> Option<Ratio> {
-        let usual = self.expected_ratio().filter(|it| fitting.contains(it))?;
-        let mut larger = fitting.iter().copied().filter(|it| *it > usual);
+    fn unrivalled_expected_ratio(&self, fitting: &[Ratio], fit: &Fit) -> Option<Ratio> {
+        let expected = self.expected_ratio().filter(|it| fitting.contains(it))?;
+        let mut larger = fitting.iter().copied().filter(|it| *it > expected);
 
-        // A log that names one unit may well use another for the other field, unless it is a few
-        // lines with made-up numbers.
-        let may_be_smaller = self.of_durations.is_some()
-            && fitting.iter().any(|it| *it < usual)
-            && (self.has_fractions || fit.has_many_gaps());
-
-        // A time since 1970 is doubted if it leaves the clients idle, and a time since boot would not.
-        let has_rival = match self.is_by_epoch() {
-            true => larger.any(|it| {
-                // A larger ratio is a rival in three cases. Its calls take a noticeable share of
-                // the time, although it is two or more steps larger, or the usual ratio leaves the
-                // clients idle. Or it predicts the times between calls better. Or the next smaller
-                // ratio lets reads end before their writes begin.
-                let is_odd = it > usual + 1 || fit.may_be_idle(usual);
-                is_odd && fit.fills_gaps(it) || fit.is_favoured(it) || fit.reads_the_future(it - 1)
-            }),
-            false => larger.next().is_some() || fit.has_overlaps(usual) || may_be_smaller,
+        let has_rival = if self.has_strong_expectation() {
+            larger.any(|it| is_rival_of_epoch(it, expected, fit))
+        } else {
+            // The expectation is weak, so any larger ratio that fits is a rival. A smaller one is a
+            // rival if the expected calls would overlap, or if only the duration names its unit:
+            // the times may well have another. That does not hold for an example that was written
+            // by hand, with a few lines and whole numbers.
+            let looks_recorded = self.has_fractions || fit.has_many_gaps();
+            let may_be_smaller = self.duration_unit.is_some()
+                && fitting.iter().any(|it| *it < expected)
+                && looks_recorded;
+            larger.next().is_some() || fit.has_overlaps(expected) || may_be_smaller
         };
-        (!has_rival).then_some(usual)
+        (!has_rival).then_some(expected)
     }
 
-    /// Returns the fields whose unit is not certain, each with the name that would declare it.
+    /// Returns the fields whose unit is not certain, each with the meaning that `--field` would
+    /// give it under this ratio, such as `duration_ms`.
     fn names_with_units(&self, ratio: Ratio) -> Vec<(&str, String)> {
-        let (times, durations) = self.with_ratio(ratio).expect("the ratio is possible");
+        let (times, durations) = self.units_for_ratio(ratio).expect("the ratio is possible");
         let fields = self.fields;
 
         let mut names = Vec::new();
@@ -311,7 +340,7 @@ impl Units<'_> {
             let role = if fields.is_start { "start" } else { "end" };
             names.push((&*fields.time, format!("{role}_{}", name_of(times))));
         }
-        if self.of_durations.is_none() {
+        if self.duration_unit.is_none() {
             names.push((
                 &*fields.duration,
                 format!("duration_{}", name_of(durations)),
@@ -327,6 +356,7 @@ impl Units<'_> {
         format!("{}: no other unit fits the calls", names.join(", and "))
     }
 
+    /// Returns the error that asks the user for the units, with one answer for each fitting ratio.
     fn ask<T>(&self, place: Position, fitting: &[Ratio]) -> ParseResult<T> {
         let to_answer = |ratio: &Ratio| -> Answer {
             let names = self.names_with_units(*ratio);

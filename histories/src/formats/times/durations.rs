@@ -1,10 +1,16 @@
-//! Computes the other end of a call from its duration.
+//! Computes the other end of a call, in an imported log that has one time and a duration for each.
 //!
-//! Both numbers are rounded, so their sum can lose a *tick*, the smallest step that a number can
-//! show: a call from 104.9 to 107.8 is logged as 104 and 2. The other end is therefore the furthest
-//! time that the clock can have shown. A tick is the last written digit, or the step of the clock
-//! if that is coarser.
-//! 2. The other end is therefore the furthest time that the clock can have shown.
+//! Both numbers are rounded, so their sum can be too small. A call from 104.9 to 107.8 is logged
+//! with the start 104 and the duration 2. The sum is 106, but the clock showed 107 at the end. A
+//! call that ends too early can cause a false violation. So the computed end is the furthest time
+//! that the clock can have shown: here, 107.
+//!
+//! The allowance depends on the *tick*, the smallest step that a number can show. That is its last
+//! written digit, or the step of the clock if that is coarser. The module `resolution` infers the
+//! ticks, and `duration_unit` the units.
+//!
+//! A `RawTime` is a number in the unit of the file's times, multiplied by `UNIT` so that fractions
+//! are exact.
 
 use std::sync::Arc;
 
@@ -44,7 +50,8 @@ impl RawDuration {
                     let number = value.as_text()?.trim().replace(',', ".").parse().ok();
                     number.filter(|number| *number >= 0.0 && *number < 1e15)
                 }
-                // `parse_time` returns billionths of a nanosecond. Convert them to seconds.
+                // For such an object, `parse_time` returns nanoseconds multiplied by `UNIT`, which
+                // is 1e9. Convert that to seconds.
                 Value::Map(_) => parse_time(value).map(|time| time as f64 / 1e18),
                 _ => None,
             })?;
@@ -109,9 +116,12 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
         return Ok(Durations::default());
     };
 
-    // A later batch has the units of the first. If each client is known to be one session, its
-    // calls cannot overlap, which rules out units that are too long.
+    // Some units are ruled out because a client's calls would overlap. That is firm evidence only
+    // if a client is known to be a *session*, which makes one call at a time. A field such as
+    // `thread` says so, and so does a flag. `undeclared_client_field` returns any other client
+    // field.
     let are_sessions = parsed.undeclared_client_field().is_none();
+    // A long file comes in batches of records. Only the first batch decides the units.
     let (scale, note) = match parsed.decisions.duration_scale {
         Some(scale) => (scale, parsed.clock.note_on_units.clone()),
         None => duration_unit::decide(records, &parsed.clock, are_sessions)?,
@@ -120,10 +130,13 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
         return duration_unit::ask_for_missing_unit(records);
     }
 
-    // Whole milliseconds are common next to times with fractions, but whole seconds are not.
-    let may_be_whole = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
-    // A ratio is a power of a thousand, so 0 means that durations and times have the same unit.
-    let have_same_digits = scale.ratio_for(first.unit()) == Some(0) && !may_be_whole;
+    // Next to the time 12.345, a duration of 0 usually stands for 0.000, whose zeros were dropped.
+    // So durations count as being as precise as the times, if both have the same unit. The
+    // exception is a unit below the second: programs often log whole milliseconds, even next to
+    // times with fractions.
+    let have_same_unit = scale.ratio_for(first.unit()) == Some(0);
+    let is_below_second = first.unit().is_some_and(|it| it != duration_unit::SECONDS);
+    let have_same_digits = have_same_unit && !is_below_second;
     let calls = Vec::from_iter(records.iter().filter_map(|it| timed_call(it, scale)));
     let ticks = parsed
         .clock
@@ -149,10 +162,10 @@ pub(super) fn apply(records: &mut [OpRecord], parsed: &RecordSet) -> ParseResult
     })
 }
 
+/// Returns a call's time and duration, both as `RawTime`s; `None` if it has no duration.
 fn timed_call(record: &OpRecord, scale: DurationScale) -> Option<TimedCall> {
     let duration = record.extras().duration.as_ref()?;
-    // Convert the duration to the unit of the times, and then to billionths of that, like any
-    // `RawTime`.
+    // `factor_of` converts the duration to the unit of the times.
     let factor = factor_of(scale.ratio_for(duration.unit())?) * UNIT as f64;
     let to_time = |number: f64| (number * factor).round().clamp(0.0, 1e30) as RawTime;
     Some(TimedCall {

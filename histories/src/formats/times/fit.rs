@@ -1,9 +1,21 @@
-//! Tests whether a ratio between the units of durations and times is plausible for a log. A ratio
-//! is a power of a thousand: with 1, a duration of 2 lasts for 2,000 units of time.
+//! Tests guesses at the units of a log such as `{"start":5000,"took":2}`, which does not say
+//! whether this call ended at 5,002 or at 7,000. A guess is a `Ratio`: a duration is multiplied by
+//! 1000 to that power. The two ends above belong to the ratios 0 and 1.
 //!
-//! Two things hold in every recording. A client makes one call after the other, so the *gap* from
-//! one of its calls to the next is a duration plus a pause. And no value is read before its write
-//! has begun.
+//! Two things hold in every recording:
+//!
+//! - A client makes one call after the other. So the *gap* from one of its calls to the next is a
+//!   duration plus a pause. The *share* is the part of the gap that the call takes, from near 0 for
+//!   an idle client to 1 for a busy one.
+//! - No value is read before its write has begun.
+//!
+//! The module `duration_unit` makes the decision, and uses the tests in this order:
+//!
+//! 1. `is_too_long` rules out ratios that are too large.
+//! 2. `is_confirmed` singles out a ratio that predicts the gaps beyond doubt.
+//! 3. `reads_the_future` rules out ratios that are too small.
+//! 4. If several ratios remain, the other tests are weaker evidence. They decide if the expected
+//!    ratio can be trusted, or the user has to be asked.
 
 use std::collections::HashMap;
 
@@ -13,11 +25,12 @@ use super::{Clock, UNIT};
 use crate::formats::fields::{OpRecord, micro_name};
 use crate::{Process, Value};
 
-/// The factor by which rounding can make a call look longer than the time until the next one.
-const SHARE_OF_SESSION_MAX: f64 = 2.0;
+/// The largest plausible share for a client that makes one call at a time. It is above 1, because
+/// rounding can make a call look longer than its gap.
+const SHARE_OF_THREAD_MAX: f64 = 2.0;
 
-/// The maximum number of threads assumed behind a client whose calls overlap. A wrong unit makes
-/// calls a thousand times too long, which is far above this.
+/// The maximum number of threads that may share a client's name, and so the largest share for such
+/// a client. A wrong unit makes calls a thousand times too long, which is far above this.
 const THREADS_MAX: f64 = 30.0;
 
 /// The maximum number of clients assumed for a log that names none, unless its reads show more.
@@ -37,7 +50,8 @@ const GAPS_MIN: usize = 8;
 /// This is the lead among the votes, in standard deviations, that rules out chance.
 const DEVIATIONS: f64 = 3.5;
 
-/// The minimum number of early reads that count. A single one may return the key's initial value.
+/// An *early* read ends before the write of its value begins. This many of them count as evidence.
+/// A single one may return the key's initial value.
 const EARLY_READS_MIN: usize = 2;
 
 /// Statistics on the calls of a log, in the unit of its times and in that of its first duration.
@@ -45,24 +59,30 @@ pub(super) struct Fit {
     /// For each client, the gaps between its calls in their order.
     gaps: Vec<Vec<Gap>>,
     median_duration: f64,
-    /// True if a duration of 0 has probably lost its fraction. A duration in seconds, or without a
-    /// unit, would have had decimals.
-    may_be_cut: bool,
+    /// True if the durations are known to be milliseconds or finer. Programs often log those as
+    /// whole numbers, so a 0 means anything below 1. For seconds they write decimals, so a 0 is
+    /// really tiny.
+    are_whole_by_habit: bool,
+    /// The number of calls.
     count: usize,
     /// The time from the first call to the last.
     span: f64,
     /// The value of the last digit of a time.
     tick: f64,
-    /// The number of calls of one client that may be open at once.
-    threads: f64,
-    /// For each read of a value that was written once, the gap from it to that write.
+    /// The largest share that is plausible for the clients of this log.
+    share_max: f64,
+    /// For each value that was written once, the gap from its first read to that write. Its
+    /// `length` is negative if the write came first, as it usually does.
     until_writes: Vec<Gap>,
 }
 
-/// The time between two calls, and the duration that lies within it.
+/// The distance from one call to another. The two calls overlap if `duration` is longer than
+/// `length`.
 #[derive(Clone, Copy)]
 struct Gap {
+    /// The difference between their recorded times.
     length: f64,
+    /// The duration of the one call that extends into the gap, as it is written.
     duration: f64,
 }
 
@@ -93,8 +113,8 @@ impl Gap {
 }
 
 impl Fit {
-    /// Collects the statistics. `are_sessions` is true if each client is known to make one call at
-    /// a time, without threads.
+    /// Collects the statistics. `unit` is that of the first duration, if it is known.
+    /// `are_sessions` is true if each client is known to make one call at a time, without threads.
     pub(super) fn of(
         records: &[OpRecord],
         unit: Option<Unit>,
@@ -105,6 +125,8 @@ impl Fit {
         let time_of = |record: &OpRecord| record.begin.or(record.end).unwrap_or(0);
         let zero = records.first().map_or(0, time_of);
         let mut calls = Vec::from_iter(with_durations(records).map(|(record, it)| {
+            // Durations such as `5ms` and `80us` may differ in their units. Convert each to that of
+            // the first.
             let ratio = unit.zip(it.unit()).map_or(0, |(first, own)| first - own);
             Call {
                 record,
@@ -117,12 +139,12 @@ impl Fit {
         Fit {
             gaps: gaps_of_clients(&calls),
             median_duration: median(calls.iter().map(|it| it.duration)).unwrap_or(0.0),
-            may_be_cut: unit.is_some_and(|it| it != SECONDS),
+            are_whole_by_habit: unit.is_some_and(|it| it != SECONDS),
             count: calls.len(),
             span: calls.last().map_or(0.0, |last| last.time - calls[0].time),
             tick: clock.resolution.finest_tick() as f64 / UNIT as f64,
-            threads: if are_sessions {
-                SHARE_OF_SESSION_MAX
+            share_max: if are_sessions {
+                SHARE_OF_THREAD_MAX
             } else {
                 THREADS_MAX
             },
@@ -137,16 +159,20 @@ impl Fit {
             self.median_duration * factor_of(ratio),
             self.span + self.tick,
         );
-        // Most durations are 0, and a duration of 1 would outlast the whole log. A unit so large
-        // could not show any call.
-        let is_within_one_digit = duration == 0.0 && factor_of(ratio) > span;
-        if duration > THREADS_MAX * span || is_within_one_digit && !self.may_be_cut {
+        if duration > THREADS_MAX * span {
+            return true;
+        }
+        // Suppose that most durations are 0, and a duration of 1 would outlast the whole log.
+        // Nobody would choose such a unit without writing decimals, unless it is as common as whole
+        // milliseconds.
+        let is_unit_longer_than_log = duration == 0.0 && factor_of(ratio) > span;
+        if is_unit_longer_than_log && !self.are_whole_by_habit {
             return true;
         }
 
         let open_at_once = self.count as f64 * duration / span;
         match self.share(ratio) {
-            Some(share) => share > self.threads,
+            Some(share) => share > self.share_max,
             None => {
                 // Without gaps of named clients, judge by the number of calls that would be open at
                 // once. If the next smaller ratio lets reads end before their writes begin, the
@@ -164,14 +190,13 @@ impl Fit {
 
     /// Returns true if most calls would overlap their client's next call.
     pub(super) fn has_overlaps(&self, ratio: Ratio) -> bool {
-        self.share(ratio)
-            .is_some_and(|it| it > SHARE_OF_SESSION_MAX)
+        self.share(ratio).is_some_and(|it| it > SHARE_OF_THREAD_MAX)
     }
 
     /// Returns true if the calls would take a noticeable part of their clients' time.
     pub(super) fn fills_gaps(&self, ratio: Ratio) -> bool {
-        // Durations that are all 0 have been rounded.
-        let duration = if self.median_duration == 0.0 && self.may_be_cut {
+        // If most durations were cut to 0, assume that they lasted half a unit.
+        let duration = if self.median_duration == 0.0 && self.are_whole_by_habit {
             0.5
         } else {
             self.median_duration
@@ -192,13 +217,15 @@ impl Fit {
         }
     }
 
-    /// The median gap, since a long pause between the phases of a test says nothing about the clients' pace.
+    /// The median gap, since a long pause between the phases of a test says nothing about the
+    /// clients' pace.
     fn usual_gap(&self) -> f64 {
         let lengths = self.gaps.iter().flatten().map(|it| it.length);
         median(lengths).unwrap_or(self.span) + self.tick
     }
 
-    /// The part of its gap that the median call takes. A gap may be a tick longer than it looks.
+    /// The median share; `None` if no gap has a call with a duration above 0. A gap may be a tick
+    /// longer than it looks.
     fn share(&self, ratio: Ratio) -> Option<f64> {
         let lasting = self.gaps.iter().flatten().filter(|it| it.duration > 0.0);
         let shares = lasting.map(|it| it.duration / (it.length + self.tick));
@@ -213,40 +240,47 @@ impl Fit {
         let lead = better as f64 - worse as f64;
         let is_clear = is_unanimous || lead > DEVIATIONS * ((better + worse) as f64).sqrt();
 
-        // Any smaller ratio gets the direction of the changes right, too.
+        // A ratio that is too small also beats the one below it, because it gets the direction of
+        // the changes right. So the next larger ratio must clearly fail.
         is_clear && self.fills_gaps(ratio) && self.is_refuted(ratio + 1)
     }
 
     /// Returns true if the gaps make this ratio more likely than not.
     pub(super) fn is_favoured(&self, ratio: Ratio) -> bool {
         let Votes { better, worse } = self.votes(ratio);
-        let is_snug = self
+        let wins_vote = better > worse && better + worse >= GAPS_MIN;
+        // Calls that nearly fill their gaps are unlikely to be chance, so a tied vote is then
+        // enough.
+        let are_clients_busy = self
             .share(ratio)
             .is_some_and(|it| (0.5..=1.0).contains(&it));
-        better > worse && better + worse >= GAPS_MIN || is_snug && better >= worse
+        wins_vote || (are_clients_busy && better >= worse)
     }
 
+    /// Returns true if a client's calls would overlap, or if the ratio gets less than a quarter of
+    /// the votes.
     fn is_refuted(&self, ratio: Ratio) -> bool {
         let Votes { better, worse } = self.votes(ratio);
         self.has_overlaps(ratio) || worse > 3 * better
     }
 
     /// Compares how well this ratio and the next smaller one predict the changes between
-    /// neighbouring gaps.
+    /// neighbouring gaps. If a duration grows by 2 and its gap by 1,900, the ratio 1 predicts
+    /// 2,000, and so beats the ratio 0, which predicts 2.
     fn votes(&self, ratio: Ratio) -> Votes {
         let mut votes = Votes {
             better: 0,
             worse: 0,
         };
         for both in self.gaps.iter().flat_map(|it| it.windows(2)) {
-            let change = both[1].length - both[0].length;
-            let longer = both[1].duration - both[0].duration;
+            let gap_change = both[1].length - both[0].length;
+            let duration_change = both[1].duration - both[0].duration;
             // A change below the clock's resolution shows nothing.
-            if (longer * factor_of(ratio)).abs() < self.tick {
+            if (duration_change * factor_of(ratio)).abs() < self.tick {
                 continue;
             }
 
-            let error = |ratio| (change - longer * factor_of(ratio)).abs();
+            let error = |ratio| (gap_change - duration_change * factor_of(ratio)).abs();
             match error(ratio) < error(ratio - 1) {
                 true => votes.better += 1,
                 false => votes.worse += 1,
@@ -259,9 +293,12 @@ impl Fit {
     /// next larger ratio.
     pub(super) fn reads_the_future(&self, ratio: Ratio) -> bool {
         let count_early = |ratio| {
+            // Allow a tick for the rounding of each of the two times.
             let is_early = |it: &&Gap| it.duration * factor_of(ratio) + 2.0 * self.tick < it.length;
             self.until_writes.iter().filter(is_early).count()
         };
+        // Reads that stay early with longer calls have another cause, such as a bug. So demand
+        // clearly more than those.
         count_early(ratio) >= EARLY_READS_MIN + 2 * count_early(ratio + 1)
     }
 }

@@ -1,10 +1,22 @@
-//! The one place that infers how fine the times and durations of a file are.
+//! Infers how fine the times and durations of an imported log are. A time stands for a whole *tick*
+//! of its clock. If the tick is taken to be shorter than it is, calls that overlapped seem ordered,
+//! which causes false violations.
 //!
-//! A value is at best as fine as its last digit. It is coarser if all values lie on a grid, such as
-//! milliseconds that are written as nanoseconds, or the 15.6 ms of Windows. But *paced* calls,
-//! which a client begins at fixed intervals, lie on a grid too. So a grid that the file does not
-//! prove to be the clock's is only suspected. If the verdict depends on it, the user gets a
-//! question.
+//! A tick is at least a *digit*: the value of the last written digit. It is longer if the clock is
+//! coarse. The times then lie on a *grid*, whose points are one *step* apart:
+//!
+//! | times | digit | step |
+//! |---|---|---|
+//! | 1.20, 1.23, 1.31 | 0.01 | none |
+//! | 3000000, 4000000, 9000000 | 1 | 1000000: milliseconds, written as nanoseconds |
+//! | 0, 15, 31, 46, 62 | 1 | 15.625, as on Windows: an *odd* step, which is no multiple of the digit |
+//!
+//! But *paced* calls, which a client begins at fixed intervals, lie on a grid too. So a step
+//! becomes the tick only if the log proves that it is the clock's. Otherwise it is at most
+//! *suspected*, and the user gets a question if the verdict depends on it.
+//!
+//! A `RawTime` is a written number multiplied by `UNIT`, which keeps `DECIMALS` digits after the
+//! point.
 
 use std::collections::BTreeMap;
 
@@ -26,12 +38,11 @@ const DIGITS_OF_UNIT: u8 = 3;
 /// chance, or the author's taste.
 const CALLS_FOR_STEP_MIN: usize = 16;
 
-/// The minimum number of times for an *odd* step, which is not a multiple of the last digit: for
-/// example, 15.625 ms in a log of whole milliseconds. Nobody chooses such a step, so fewer times
-/// show one.
-const TIMES_FOR_ODD_STEP_MIN: usize = 6;
+/// The minimum number of distinct times that can show a grid. For an odd step, this is enough even
+/// with few calls, because nobody would make up such a step.
+const TIMES_FOR_GRID_MIN: usize = 6;
 
-/// The minimum odd step, in last digits. Rounded times fit any grid with a smaller step.
+/// The minimum odd step, in digits. Rounded times fit any grid with a smaller step.
 const ODD_STEP_MIN: RawTime = 3;
 
 /// The highest probability that random times fit a grid, for the grid to count.
@@ -40,6 +51,7 @@ const CHANCE_MAX: f64 = 0.01;
 /// Tracks how many decimals the times of a file have.
 #[derive(Debug, Default)]
 pub(in crate::formats) struct Resolution {
+    /// The highest number of decimals of any time.
     finest: u8,
     /// For each client, its starts and its ends.
     clients: FxHashMap<Option<u64>, [Digits; 2]>,
@@ -65,8 +77,10 @@ pub(super) struct TimedCall {
 
 /// The resolution of a file with durations.
 pub(super) struct Ticks {
+    /// The tick of the clock.
     clock: RawTime,
-    /// The precision that a time may have lost by its digits, beyond the step of its clock.
+    /// One digit if the clock has an odd step, because its times were cut when they were written.
+    /// Otherwise 0.
     lost_digit: RawTime,
     /// The resolution of the durations, for each client and unit.
     roundings: FxHashMap<(Option<Process>, u32), RawTime>,
@@ -92,6 +106,7 @@ impl Ticks {
 }
 
 impl Resolution {
+    /// Counts the decimals of one start or end.
     pub(in crate::formats) fn note(&mut self, client: Option<u64>, is_end: bool, time: &Value) {
         let digits = &mut self.clients.entry(client).or_default()[usize::from(is_end)];
         digits.most = digits.most.max(decimals(time));
@@ -108,8 +123,15 @@ impl Resolution {
         tick_of(self.finest)
     }
 
-    /// Infers the step of the clock and the rounding of the durations. `have_same_digits` says that
-    /// durations are probably written like the times.
+    /// Infers the tick of the clock and the rounding of the durations, in four parts:
+    ///
+    /// 1. Look for a step that times and durations share.
+    /// 2. Look for a step of the times alone.
+    /// 3. Allow for durations that were all cut to 0.
+    /// 4. Find the rounding of each client's durations.
+    ///
+    /// `have_same_digits` says that durations are probably written with as many decimals as the
+    /// times.
     pub(super) fn infer_ticks(&self, calls: &[TimedCall], have_same_digits: bool) -> Ticks {
         let digit = self.finest_tick();
         let mut times = Vec::from_iter(calls.iter().map(|it| it.time));
@@ -117,23 +139,26 @@ impl Resolution {
         times.dedup();
         let gaps = Vec::from_iter(times.windows(2).map(|both| both[1] - both[0]));
 
-        // A step that times and durations share comes from the clock, and not from the pace of the
-        // calls. Real calls do not all take equally long, so equal durations are made up, and are
-        // no evidence.
+        // Real calls do not all take equally long, so equal durations are made up, and are no
+        // evidence.
         let are_made_up = calls
             .iter()
             .all(|it| it.duration == calls[0].duration && it.duration > 0);
         let has_evidence = calls.len() >= CALLS_FOR_STEP_MIN && !are_made_up;
-        let whole_step = gaps.iter().copied().fold(0, greatest_common_divisor);
-        let durations = calls.iter().map(|it| it.duration);
-        let common_step = durations.fold(whole_step, greatest_common_divisor);
+        let step_of_times = gaps.iter().copied().fold(0, greatest_common_divisor);
+        let has_enough_times = times.len() >= TIMES_FOR_GRID_MIN;
 
-        // Many calls within a few ticks are no better evidence than a few calls. One gap proposes
-        // the step. Each other gap fits it by chance with the probability `digit / common_step`.
+        // 1. Pacing does not affect durations. So a step that they share with the times is the
+        //    clock's.
+        let durations = calls.iter().map(|it| it.duration);
+        let common_step = durations.fold(step_of_times, greatest_common_divisor);
+        // With few distinct times, the step may be chance, however many calls there are. One gap
+        // proposes the step. Each other gap fits it by chance with the probability `digit /
+        // common_step`.
         let chance = (digit as f64 / common_step as f64).powi(gaps.len() as i32 - 1);
-        let is_certain = times.len() >= TIMES_FOR_ODD_STEP_MIN || chance <= CHANCE_MAX;
+        let is_no_chance = has_enough_times || chance <= CHANCE_MAX;
         let (shared_step, suspected_step) = match has_evidence {
-            true if is_certain => (common_step, 0),
+            true if is_no_chance => (common_step, 0),
             true if common_step > digit => (0, common_step),
             _ => (0, 0),
         };
@@ -144,42 +169,49 @@ impl Resolution {
             suspected_step,
         };
 
-        // `is_clocks`: the grid is the clock's, because a client repeats a time, which a paced
-        // client never does. `is_exact`: calls share times, on a grid of at least a thousand
-        // digits, and calls are not paced so exactly.
-        let is_clocks = has_evidence && has_repeated_time(calls);
-        let is_exact = has_evidence && times.len() < calls.len() && whole_step >= 1_000 * digit;
-        let may_be_odd =
-            whole_step <= digit && times.len() >= TIMES_FOR_ODD_STEP_MIN && !are_made_up;
-        if is_exact || is_clocks && times.len() >= TIMES_FOR_ODD_STEP_MIN && whole_step > digit {
-            ticks.clock = whole_step;
-        } else if may_be_odd
-            && is_clocks
+        // 2. A grid of the times alone is the clock's only if pacing is ruled out. A paced client
+        //    never begins two calls at the same time. Nor is pacing so exact that calls share times
+        //    on a grid of a thousand digits or more.
+        let client_repeats_time = has_evidence && has_repeated_time(calls);
+        let is_too_exact_for_pacing =
+            has_evidence && times.len() < calls.len() && step_of_times >= 1_000 * digit;
+        let has_plain_grid = has_enough_times && step_of_times > digit;
+        // An odd step leaves the times without a common divisor above the digit.
+        let may_have_odd_grid = has_enough_times && step_of_times <= digit && !are_made_up;
+        if is_too_exact_for_pacing || (client_repeats_time && has_plain_grid) {
+            ticks.clock = step_of_times;
+        } else if may_have_odd_grid
+            && client_repeats_time
             && let Some(step) = odd_step(&gaps, digit, Drift::Allowed)
         {
             (ticks.clock, ticks.lost_digit) = (step, digit);
-        } else if may_be_odd && let Some(step) = odd_step(&gaps, digit, Drift::None) {
+        } else if may_have_odd_grid && let Some(step) = odd_step(&gaps, digit, Drift::None) {
             ticks.suspected_step = step;
         }
 
+        // 3. Suppose that times are like 12.345, and some client's durations are all 0. That may
+        //    mean 0.000, or durations that were cut to whole units. A client that repeats a time
+        //    shows that its calls are really that quick.
         let lasting = calls.iter().filter(|it| it.duration > 0);
-        let has_spans = FxHashSet::from_iter(lasting.map(|it| it.client));
-
-        // Next to times with fractions, a duration of 0 may also have been cut to whole units,
-        // unless the clock repeats a time. Such a call may have lasted for nearly a unit, so
-        // suspect a step that is longer than that.
-        let has_only_zeros = calls.iter().any(|it| !has_spans.contains(&it.client));
-        let are_whole = digit < UNIT && calls.iter().all(|it| it.last_digit >= UNIT);
-        if have_same_digits && has_only_zeros && are_whole && !has_repeated_time(calls) {
+        let clients_with_durations = FxHashSet::from_iter(lasting.map(|it| it.client));
+        let has_only_zeros = calls
+            .iter()
+            .any(|it| !clients_with_durations.contains(&it.client));
+        let may_be_cut = digit < UNIT && calls.iter().all(|it| it.last_digit >= UNIT);
+        if have_same_digits && has_only_zeros && may_be_cut && !has_repeated_time(calls) {
+            // Such a call may have lasted for nearly a unit. A suspected step moves a start back by
+            // half a step, so it takes a step of two units to cover that.
             ticks.suspected_step = ticks.suspected_step.max(2 * UNIT);
         }
 
+        // 4. The finest duration of a client shows how all its durations are rounded.
         for call in calls {
             // A parsed zero has lost its decimals, so use the clock's tick instead.
-            let last_digit = match have_same_digits && !has_spans.contains(&call.client) {
-                true => ticks.clock,
-                false => call.last_digit,
-            };
+            let last_digit =
+                match have_same_digits && !clients_with_durations.contains(&call.client) {
+                    true => ticks.clock,
+                    false => call.last_digit,
+                };
             let finest = ticks.roundings.entry((call.client, call.own_unit));
             let finest = finest.or_insert(RawTime::MAX);
             *finest = last_digit.max(shared_step).max(1).min(*finest);
@@ -196,8 +228,9 @@ impl Resolution {
     ) -> BTreeMap<Option<u64>, u64> {
         let is_coarse = |digits: &&Digits| {
             let lacking = self.finest - digits.most;
-            digits.times > 0 && lacking >= DIGITS_OF_UNIT
-                || digits.times >= TIMES_MIN && lacking > 0
+            let lacks_many_digits = digits.times > 0 && lacking >= DIGITS_OF_UNIT;
+            let lacks_digits_often = digits.times >= TIMES_MIN && lacking > 0;
+            lacks_many_digits || lacks_digits_often
         };
 
         let mut ticks = BTreeMap::new();
@@ -227,6 +260,7 @@ pub(in crate::formats) fn decimal_tick(times: impl Iterator<Item = u64>) -> u64 
     tick
 }
 
+/// Returns true if two consecutive calls of some client have the same time.
 fn has_repeated_time(calls: &[TimedCall]) -> bool {
     let mut latest = FxHashMap::default();
     let mut named = calls.iter().filter(|it| it.client.is_some());
@@ -234,51 +268,62 @@ fn has_repeated_time(calls: &[TimedCall]) -> bool {
 }
 
 /// Says whether the times of a long log may leave their grid, as they do while a clock is being
-/// adjusted.
+/// adjusted. With `Allowed`, each gap only has to fit by itself. That is a weak test, for a clock
+/// that is already known to be coarse.
 #[derive(Clone, Copy, PartialEq)]
 enum Drift {
     None,
     Allowed,
 }
 
-/// The longest step of a grid on which times with these gaps lie, if each was cut to a whole `digit`.
+/// Returns the longest step of a grid on which times with these gaps lie, if each time was cut to a
+/// whole `digit`.
+///
+/// The shortest gap is taken for one step, give or take a digit: a gap of 15 allows steps from 14
+/// to 16. Further gaps narrow that range. If four steps cover a distance of 62, a step is between
+/// 15.25 and 15.75. If the range becomes empty, there is no grid.
 fn odd_step(gaps: &[RawTime], digit: RawTime, drift: Drift) -> Option<RawTime> {
     let shortest = *gaps
         .iter()
         .min()
         .filter(|it| **it >= ODD_STEP_MIN * digit)?;
-    // Each gap narrows the range `least..most` of possible steps.
-    let (mut least, mut most) = (shortest - digit, shortest + digit);
+    let (mut step_min, mut step_max) = (shortest - digit, shortest + digit);
+    // The total length of the latest consecutive gaps, and the number of steps in them.
     let (mut distance, mut steps) = (0, 0);
+    // The probability that random gaps would have fitted so far.
     let mut chance = 1.0;
     for &gap in gaps {
-        // `fewest` and `more` are the least and the greatest number of steps that fit this gap. A
-        // long pause fits several numbers of steps, and shows nothing.
-        let (fewest, more) = ((gap - digit) / most + 1, (gap + digit - 1) / least);
-        if drift == Drift::Allowed || fewest < more {
+        // A long pause fits several numbers of steps. It shows nothing, so start counting again
+        // after it.
+        let count_min = (gap - digit) / step_max + 1;
+        let count_max = (gap + digit - 1) / step_min;
+        let is_ambiguous = count_min < count_max;
+        if drift == Drift::Allowed || is_ambiguous {
             (distance, steps) = (0, 0);
         }
-        if fewest < more {
+        if is_ambiguous {
             continue;
         }
 
-        // The width of the range of gaps that fit the grid. Its share of a step is the chance of a
-        // random fit.
-        let fitting_lengths = fewest * (most - least) + digit;
-        chance *= (fitting_lengths as f64 / most as f64).min(1.0);
+        // A gap fits the grid if it falls into a window of this width, which comes once in each
+        // step.
+        let window = count_min * (step_max - step_min) + digit;
+        chance *= (window as f64 / step_max as f64).min(1.0);
 
-        (distance, steps) = (distance + gap, steps + fewest);
-        least = least.max((distance - digit) / steps);
-        most = most.min((distance + digit) / steps);
-        if least >= most {
+        (distance, steps) = (distance + gap, steps + count_min);
+        step_min = step_min.max((distance - digit) / steps);
+        step_max = step_max.min((distance + digit) / steps);
+        if step_min >= step_max {
             return None;
         }
     }
 
-    // The shortest gap has proposed the step, so its own fit is no evidence. Its `fitting_lengths`
-    // was three digits: two for the first range of steps, and one for rounding.
+    // The shortest gap has proposed the step, so its own fit is no evidence, and is divided out.
+    // Its window is three digits wide: two for the first range of steps, and one for rounding.
     let of_shortest = (3 * digit) as f64 / (shortest + digit) as f64;
-    (drift == Drift::Allowed || chance <= CHANCE_MAX * of_shortest).then_some(most)
+    // With drift, the caller already knows that the clock is coarse, so chance need not be ruled
+    // out.
+    (drift == Drift::Allowed || chance <= CHANCE_MAX * of_shortest).then_some(step_max)
 }
 
 fn greatest_common_divisor(mut one: RawTime, mut other: RawTime) -> RawTime {

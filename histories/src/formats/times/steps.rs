@@ -1,7 +1,16 @@
-//! Finds a clock that was set back, in a log with one line for each call.
+//! Notices a clock that was set back during a test, in an imported log with one line for each call.
+//! Later calls then seem to precede earlier ones, which causes false violations.
 //!
-//! A client writes its lines in their order, so its times never go back. If they do so all over the file, its
-//! lines were sorted or mixed, and its times are right. If they do so once or twice, the clock may be wrong.
+//! The sign is a *step*: a client's line that starts and ends earlier than its previous line. But
+//! steps also appear if the times are right, and only the lines are out of order. So these cases
+//! raise no suspicion:
+//!
+//! - Some client has many steps. The lines were mixed.
+//! - The steps coincide with changes of the key, or of the operation. The file was sorted by that
+//!   field, as in `x at 1`, `x at 9`, `y at 2`, `y at 8`.
+//! - The times only ever go back. The newest line comes first.
+//! - After many lines, the time returns to near the client's first. The log of another thread with
+//!   the same name was appended.
 
 use std::hash::BuildHasher;
 
@@ -19,6 +28,11 @@ const STEPS_MAX: usize = 2;
 /// thread of that name.
 const LINES_OF_THREAD_MIN: usize = 8;
 
+/// The two fields by which a file may be sorted, as indices into `Line::hashes` and
+/// `Client::mismatches`.
+const KEY: usize = 0;
+const OPERATION: usize = 1;
+
 #[derive(Debug, Default)]
 pub(in crate::formats) struct ClockSteps {
     clients: FxHashMap<u64, Client>,
@@ -30,19 +44,22 @@ struct Client {
     latest: Line,
     lines: usize,
     steps: usize,
+    /// True if some line starts and ends later than the previous one.
     has_advanced: bool,
+    /// The number of the line with the first step.
     first_step: Option<usize>,
-    /// For the key and for the operation, the number of lines where a change of it and a step back
-    /// did not coincide. With 0, the file is sorted by it.
-    unexplained: [usize; 2],
+    /// For the key and for the operation, the number of lines that speak against a file that is
+    /// sorted by this field: lines where it changes without a step, and steps where it does not
+    /// change.
+    mismatches: [usize; 2],
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Line {
     begin: RawTime,
     end: RawTime,
-    /// The hashes of the line's key and operation, by which a file may be sorted.
-    groups: [u64; 2],
+    /// The hashes of the line's key and operation.
+    hashes: [u64; 2],
 }
 
 impl ClockSteps {
@@ -55,11 +72,11 @@ impl ClockSteps {
             else {
                 continue;
             };
-            let groups = [
+            let hashes = [
                 FxBuildHasher.hash_one(&record.key),
                 FxBuildHasher.hash_one(&record.f),
             ];
-            let line = Line { begin, end, groups };
+            let line = Line { begin, end, hashes };
             let client = self.clients.entry(client).or_insert(Client {
                 first_time: begin,
                 latest: line,
@@ -67,18 +84,19 @@ impl ClockSteps {
                 steps: 0,
                 has_advanced: false,
                 first_step: None,
-                unexplained: [0; 2],
+                mismatches: [0; 2],
             });
             client.add(line, record.place.line);
         }
     }
 
-    /// If the clock seems to have been set back, adds a warning, and a question that applies to a
-    /// violation.
+    /// If the clock seems to have been set back, adds a warning. Also adds a question for the user,
+    /// which makes an invalid verdict unknown until they confirm the times with `--order time`.
     pub(in crate::formats) fn ask(&self, history: &mut History) {
         let clients = || self.clients.values().filter(|it| it.steps > 0);
-        let is_sorted_by = |group: usize| clients().all(|it| it.unexplained[group] == 0);
-        if clients().any(|it| it.steps > STEPS_MAX) || is_sorted_by(0) || is_sorted_by(1) {
+        let is_sorted_by = |field: usize| clients().all(|it| it.mismatches[field] == 0);
+        if clients().any(|it| it.steps > STEPS_MAX) || is_sorted_by(KEY) || is_sorted_by(OPERATION)
+        {
             return;
         }
 
@@ -99,9 +117,10 @@ impl ClockSteps {
         let topic =
             format!("whether the clock was set back, or only the lines are out of order: {step}");
         let question = Question::new(topic, [Choice::Order(RealOrder::Times)]);
-        // The question matters only for an invalid verdict, and may have an answer that cannot be
-        // tried.
-        history.ask(question.limited_to(false, true));
+        // The question is open-ended: if the clock was set back, no flag can restore the real
+        // times.
+        let (is_valid, is_open_ended) = (false, true);
+        history.ask(question.limited_to(is_valid, is_open_ended));
         history
             .warnings
             .push(format!("{step}; the verdict trusts the times"));
@@ -111,23 +130,24 @@ impl ClockSteps {
 impl Client {
     fn add(&mut self, line: Line, number: usize) {
         let before = std::mem::replace(&mut self.latest, line);
-        // True if the line has gone at least half of the way back to the client's first time.
-        let is_at_first_time =
+        // Threads start at about the same time, but not exactly. So accept a start that is at most
+        // half as far from the client's first time as the previous line was.
+        let is_near_first_time =
             2 * (line.begin - self.first_time).abs() <= before.begin - self.first_time;
         // The log of another thread with the same name seems to begin here. That is no step of the
         // clock.
-        let is_joined = self.lines >= LINES_OF_THREAD_MIN && is_at_first_time;
+        let begins_other_thread = self.lines >= LINES_OF_THREAD_MIN && is_near_first_time;
         self.lines += 1;
         self.has_advanced |= line.begin > before.begin && line.end > before.end;
 
-        let is_step = line.begin < before.begin && line.end < before.end && !is_joined;
+        let is_step = line.begin < before.begin && line.end < before.end && !begins_other_thread;
         if is_step {
             self.steps += 1;
             self.first_step.get_or_insert(number);
         }
-        for group in 0..2 {
-            let has_changed = line.groups[group] != before.groups[group];
-            self.unexplained[group] += usize::from(has_changed != is_step);
+        for field in [KEY, OPERATION] {
+            let has_changed = line.hashes[field] != before.hashes[field];
+            self.mismatches[field] += usize::from(has_changed != is_step);
         }
     }
 }
