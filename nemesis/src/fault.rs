@@ -1,5 +1,9 @@
-//! The types that define a fault, with everything that a schedule needs to know about it. The
-//! definitions of the built-in faults are in `faults/`.
+//! The properties of each kind of fault: what it hits, which targets and options it has, and the
+//! texts that `tribunal list faults` shows. The rest of the harness asks these properties, and
+//! seldom matches on kinds.
+//!
+//! Each built-in fault has a `FaultDef` in `faults/`, and a row in the macro call `fault_list!` in
+//! `faults/mod.rs`. A manifest can add faults of its own, which all share the definition `BASE`.
 
 use std::sync::LazyLock;
 
@@ -73,7 +77,7 @@ pub enum FaultScope {
     Packets,
     /// The cluster itself, which is asked to make a change.
     Cluster,
-    /// Whatever the fault's commands in the system's description change.
+    /// Whatever the commands of a manifest's own fault change.
     Anything,
     /// The links between clients and nodes.
     Clients,
@@ -98,10 +102,12 @@ pub fn faults() -> &'static [FaultInfo] {
     &ALL
 }
 
-/// The definition of one fault. Its row in the list of faults adds `info.fault` and `info.options`.
+/// The definition of one fault. Its row in `fault_list!` fills in `info.fault` and `info.options`.
 pub(crate) struct FaultDef {
     pub info: FaultInfo,
-    /// True if the fault always hits the same node, and only while no other node is away.
+    /// True only for `damage`. By default, a system need survive damaged files at only one node in
+    /// a run, and only while the others are there to repair it. So the fault keeps to the same
+    /// nodes, and comes only while no other node is down, paused or cut off.
     pub is_exclusive: bool,
     /// For a fault on disks, a function that returns the kind of file call that the harness must
     /// intercept.
@@ -121,17 +127,17 @@ pub(crate) trait KindOptions: Sized {
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions);
 }
 
-/// The defaults for built-in faults. Also serves as the definition of every fault from a system's
-/// description.
+/// The defaults for built-in faults. Also serves as the definition of every fault from a manifest.
 pub(crate) const BASE: FaultDef = FaultDef {
     info: FaultInfo {
-        // A placeholder with an empty name. Each fault's row in the list of faults replaces it.
+        // A placeholder with an empty name. Each fault's row in `fault_list!` replaces it.
         fault: FaultKind::Own(OwnFault("", None)),
         about: "",
         install: "",
         evidence: "",
         heal: "",
         strikes: FaultScope::Anything,
+        // Every target except `rolling`, which hits the nodes one after the other.
         targets: Target::AT_ONCE,
         strengths: None,
         needs: None,
@@ -177,10 +183,10 @@ impl FaultKind {
         self.has(option.name())
     }
 
-    /// Returns whether the fault comes from a system's description, and is not built in.
+    /// Returns whether the fault comes from a manifest, and is not built in.
     pub fn is_own(self) -> bool {
-        // A newer built-in fault, such as `held-links`, is also stored as `Own`, but has `Some` in
-        // the second field.
+        // A new variant of `FaultKind` would break users' exhaustive matches. So a newer built-in
+        // fault, such as `held-links`, is also stored as `Own`, but has `Some` in the second field.
         matches!(self, FaultKind::Own(OwnFault(_, None)))
     }
 
@@ -215,8 +221,8 @@ impl FaultKind {
         self.info().strikes == FaultScope::Disks
     }
 
-    /// Returns whether the fault is a request to the cluster, which needs a leader. Such a fault
-    /// leaves processes and links untouched.
+    /// Returns whether the fault only asks the cluster for a change, as `membership`, `transfer`
+    /// and `compact` do. Such a fault needs a leader, and leaves processes and links untouched.
     pub fn is_asked_for(self) -> bool {
         self.info().strikes == FaultScope::Cluster
     }

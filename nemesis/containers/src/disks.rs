@@ -1,6 +1,20 @@
-//! Creates the volumes and overlays of a run. The user's files and those of images are only read.
+//! Creates the files and folders that the containers of a run mount.
 //!
-//! An overlay shows a read-only *lower* folder with the changes that are kept in an *upper* folder.
+//! A run must not change the user's files or those of images. So `RunLayout` has given each mount a
+//! `Storage` of its own, and this file creates it:
+//!
+//! | storage | is |
+//! |---|---|
+//! | `Folder` | a plain folder, such as a volume |
+//! | `Overlay` | a read-only *lower* folder, shown with the changes that are kept in an *upper* folder |
+//! | `Copy` | a copy of a file |
+//! | `Text` | a file with a given content |
+//! | `InRoot` | the same, but among the container's own files, and not mounted |
+//! | `Memory` | a tmpfs, which needs no files |
+//!
+//! A user's test on the host may look for a file that a container has written to a bind mount. That
+//! file is only in the storage. So tests get a *view*, in which the storage is mounted over the
+//! user's folders.
 
 mod mount_point;
 pub mod overlay;
@@ -27,8 +41,11 @@ use crate::tools::output_of;
 /// user can read and delete.
 #[derive(Debug)]
 pub struct RunDisks {
+    /// The run's folder.
     run: PathBuf,
+    /// The places of the shared overlays.
     mounted: Vec<PathBuf>,
+    /// The user's folders that the view will be mounted over.
     mount_points: Vec<MountPoint>,
 }
 
@@ -52,7 +69,6 @@ impl RunDisks {
         for storage in &layout.shared {
             disks.mount_shared(storage)?;
         }
-        // The host view lets tests on the host see the bind mounts as the containers do.
         if let Some(view) = &layout.host_view {
             let prepared = disks.prepare_view(view);
             prepared.map_err(|why| format!("cannot show the bind mounts to the tests: {why}"))?;
@@ -60,9 +76,10 @@ impl RunDisks {
         Ok(disks)
     }
 
+    /// Writes the description of the view, from which each test mounts it for itself.
     fn prepare_view(&mut self, view: &HostView) -> io::Result<()> {
-        // The view is mounted over the sources of the bind mounts, so a missing source needs an
-        // empty folder.
+        // A mount needs an existing folder. The user's folder, the source of a bind mount, may be
+        // missing, so create an empty one in its place.
         self.mount_points =
             Vec::from_iter(view.outermost_sources().filter_map(MountPoint::reserve));
 
@@ -90,7 +107,8 @@ impl RunDisks {
 impl Drop for RunDisks {
     fn drop(&mut self) {
         for target in &self.mounted {
-            // Several overlays may be stacked here. A mount that remains ends with this process.
+            // `renew_overlays` may have stacked several overlays here, so unmount until that fails.
+            // If one cannot be unmounted, it disappears when this process ends.
             while umount2(target, MntFlags::MNT_DETACH).is_ok() {}
         }
         // Drop the mount points in reverse: an earlier one may have created the folder that holds a
@@ -138,11 +156,14 @@ pub fn create_missing_storage(launch: &Launch) -> io::Result<()> {
         storage, target, ..
     } in &launch.mounts
     {
+        // The place is the path that receives the container's changes.
         let Some(place) = storage.place().filter(|place| !place.exists()) else {
             continue;
         };
         let parent = place.parent().unwrap_or(place);
         match storage {
+            // The file goes into the upper layer of the container's root. Its folders would hide
+            // the owners and permissions of the image's folders, so they must have the same.
             Storage::InRoot { .. } => copy_parents(&launch.service.image.file(target), place)?,
             _ => fs::create_dir_all(parent)?,
         }
@@ -217,6 +238,8 @@ fn create_layer(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
 /// the runs, including its own changes.
 fn hide_runs(upper: &Path, lower: &Path, run: &Path) -> io::Result<()> {
     let lower = lower.canonicalize()?;
+    // If the runs lie directly in the mounted folder, hiding their parent would hide everything.
+    // Hide only this run then.
     let runs = run.parent().filter(|runs| *runs != lower).unwrap_or(run);
     let Ok(hidden) = runs.strip_prefix(&lower) else {
         return Ok(());

@@ -1,19 +1,25 @@
-//! Runs the services of a Compose file as nodes. Docker only supplies the images. An OCI runtime
-//! starts each container as a child of its node's process. The container is therefore on the node's
-//! network, and inherits the seccomp filter with which disk faults intercept the node's file calls.
+//! Runs the services of a Compose file as nodes, for `tribunal run compose.yaml`.
 //!
-//! ```text
-//!   compose.yaml ── Compose ──> project ─┬─> ContainerStack ──> RunLayout ──> launcher ── runc
-//!   Docker ── export ──> cache of images ┘    once a command     once a run    once a start
-//! ```
+//! Faults must reach a container as they reach any other node. So Docker only supplies the images,
+//! and runs nothing. Each node is a process of Tribunal's, the *launcher*, which starts the
+//! container as its own child with an OCI runtime such as runc. The container therefore shares the
+//! launcher's network, where partitions apply. It also inherits the seccomp filter with which disk
+//! faults intercept a node's file calls.
+//!
+//! A Compose file becomes running containers in three steps:
+//!
+//! 1. Once for each command, [`resolve()`] takes a [`stack::StackRequest`], which names the Compose
+//!    files. It asks Compose for the services, and exports their images from Docker into a cache.
+//!    The result is a [`stack::ContainerStack`]: the services, with the defaults from their images,
+//!    such as the command and the ports.
+//! 2. Once for each run, [`layout::RunLayout`] gives each container its disks, host names and
+//!    ports.
+//! 3. At each start of a node, its launcher starts the container from that layout.
 //!
 //! # Start here
 //!
-//! To test a Compose file, you need no Rust: type `tribunal run compose.yaml`. In a harness of your
-//! own, [`resolve()`] turns a [`stack::StackRequest`] into a [`stack::ContainerStack`], which needs
-//! Docker. [`layout::RunLayout`] then gives each container its disks, names and ports. In this
-//! example, the node keeps running, unlike a job (`is_once`). The final `false` means that no tests
-//! on the host need to see the bind mounts:
+//! To test a Compose file, you need no Rust. You need this crate only for a harness of your own.
+//! This example shows step 2. Step 1 needs Docker, so the example builds its stack by hand:
 //!
 //! ```
 //! use std::net::Ipv4Addr;
@@ -29,13 +35,16 @@
 //! let node = RunNode {
 //!     name: "web-1".into(),
 //!     service: "web".into(),
-//!     position: 1,
+//!     position: 1, // the first node of its service
 //!     address: Ipv4Addr::new(10, 0, 0, 2),
 //!     gateway: Ipv4Addr::new(10, 0, 0, 1),
 //!     data: "run/nodes/web-1/data".into(),
-//!     is_once: false,
+//!     is_once: false, // a server, and not a job that runs once and exits
 //! };
-//! let layout = RunLayout::new(&stack, &[node], "run".as_ref(), false)?;
+//! let tests_see_bind_mounts = false; // no test command on the host needs to read them
+//! let layout = RunLayout::new(&stack, &[node], "run".as_ref(), tests_see_bind_mounts)?;
+//!
+//! // Port 8080 of `localhost` leads to port 80 of the node.
 //! assert_eq!(layout.published[&8080].to_string(), "10.0.0.2:80");
 //! # Ok::<(), String>(())
 //! ```
@@ -44,17 +53,18 @@
 //!
 //! | module | holds |
 //! |---|---|
-//! | [`stack`] | the services, with all that their images add |
-//! | [`layout`] | their containers in one run: disks, names and ports |
-//! | [`notes`], [`sockets`] | the signs that a container is a server, a worker or a job |
-//! | [`tools`] | finds Docker, Compose and a runtime |
-//! | `compose` | asks Compose for its project, and lets it build and pull |
-//! | `images` | asks Docker for images, and keeps their files in a cache |
-//! | `resolve` | makes a stack of the project and its images |
-//! | `launcher` | the process of a node, which starts its container and serves it |
-//! | `disks` | creates volumes and overlays |
-//! | `session` | the user namespace of a command, and the clean-up after it |
-//! | `helper` | the hidden command by which this program does these jobs in other processes |
+//! | [`stack`] | the types that describe the services |
+//! | [`layout`] | the containers of one run: their disks, host names and ports |
+//! | [`notes`] | facts about a container, kept in files: it has been healthy, has listened on a port, has exited with 0 |
+//! | [`sockets`] | a container's open ports and connections, which help to tell a server from a background worker or a one-off job |
+//! | [`tools`] | the search for Docker, Compose and an OCI runtime on the host |
+//! | `compose` | the calls to Compose, which parses its file, and builds and pulls images |
+//! | `images` | the export of images from Docker, and the cache of their files |
+//! | `resolve` | step 1, which combines the Compose file with its images |
+//! | `launcher` | step 3; the launcher also logs the container's output, and runs probes in it |
+//! | `disks` | the creation of volumes and overlay file systems |
+//! | `session` | the user namespace in which a command runs its containers, and the clean-up after the command |
+//! | `helper` | the hidden subcommand with which the program starts itself again, as a launcher for example |
 //!
 //! Containers need Linux. Elsewhere, [`resolve()`] refuses every Compose file.
 
@@ -92,7 +102,8 @@ pub use self::{
     session::{Session, lacking_ids, outside_user},
 };
 
-/// The hidden command of the program that calls [`run_helper`].
+/// The name of the hidden subcommand for launchers and other helper processes. A program that is
+/// started with this subcommand must call [`run_helper`].
 pub const HELPER_COMMAND: &str = tribunal_adapter::manifest_schema::CONTAINER_COMMAND;
 
 /// The exit code of a node whose container could not be started, as in `docker run`.
@@ -101,7 +112,8 @@ pub const START_FAILURE: u8 = 125;
 /// A callback that shows the user a line about work that takes time.
 pub type Progress<'a> = &'a dyn Fn(&str);
 
-/// Returns a short hash of a text, as a name that no other text gets by chance.
+/// Returns a name for a text: the first 96 bits of its SHA-256, in hex. That is long enough that no
+/// two texts get the same name by chance.
 fn short_hash(text: &str) -> String {
     let digest = <sha2::Sha256 as sha2::Digest>::digest(text);
     digest[..12]

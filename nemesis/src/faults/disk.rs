@@ -1,9 +1,10 @@
 //! Defines the faults on the syncs, writes and files of nodes.
 //!
-//! In a definition, `ends` says whether the fault makes the node's process exit. `takes_nodes_away`
-//! is true if the rest of the cluster must do without the targets. `calls` returns the kind of file
-//! call that the harness must intercept. `KindOptions::read` validates the options of a scheduled
-//! fault, and writes their defaults back, so that a saved schedule shows them.
+//! The strings of a definition are texts for users, as in `tribunal list faults`. `ends` says
+//! whether the fault makes the node's process exit. `takes_nodes_away` is true if the rest of the
+//! cluster must do without the targets. `calls` returns the kind of file call that the harness must
+//! intercept. `KindOptions::read` validates the options of a scheduled fault, and writes their
+//! defaults back, so that a saved schedule shows them.
 
 use super::*;
 use crate::vocabulary::{DiskCall, DiskError};
@@ -94,6 +95,8 @@ pub(super) const FULL_DISK: FaultDef = FaultDef {
     ..BASE
 };
 
+/// Kills nodes, and undoes their unsynced changes: to the data of files, and to the *names* in
+/// folders, by creations, renames and deletions.
 pub(super) const POWER_LOSS: FaultDef = FaultDef {
     info: FaultInfo {
         strikes: FaultScope::Disks,
@@ -147,11 +150,15 @@ impl KindOptions for PowerLossOptions {
     }
 }
 
-/// Returns the kind of call at which the power fails: the call that the fault has waited for,
-/// unless the fault names a later sync.
+/// Returns the kind of call at which the power fails.
+///
+/// | flags | the power fails at |
+/// |---|---|
+/// | `--sync 3` | the third sync |
+/// | `--after write:5`, also with `--sync 1` | the fifth write itself |
+/// | `--after write:5 --sync 3` | the third sync after that write |
 fn fatal_call(written: &ScheduledFault) -> DiskCall {
     match (written.waits_for_call(), written.sync) {
-        // The count begins at the awaited call, so 1 means that call itself.
         (Some(awaited), None | Some(1)) => awaited,
         _ => DiskCall::Sync,
     }
@@ -172,7 +179,10 @@ pub(super) const DAMAGE: FaultDef = FaultDef {
             file: it gets the original file back, and the report says so",
         ..BASE.info
     },
-    // Damage is done only while no other node is away, and always to the same node.
+    // Damage comes only while no other node is down, paused or cut off, so that the others can
+    // repair the target. It also keeps to one node throughout a run, unless the contract allows
+    // more (`damaged-nodes`). Otherwise it could destroy every copy of a value, one after the
+    // other.
     is_exclusive: true,
     ..BASE
 };

@@ -1,5 +1,20 @@
-//! The macro that turns the list of faults in `mod.rs` into `FaultKind`, `Fault`, and the matches
-//! that connect them.
+//! The macro `fault_list!`, which generates all code that has one case for each kind of fault.
+//! `mod.rs` calls it once:
+//!
+//! ```text
+//! fault_list! {
+//!     Kill(KillOptions) = "kill" => processes::KILL,
+//!     Pause = "pause" => processes::PAUSE,
+//!     ; later {
+//!         HELD_LINKS: HeldLinks(Strength) = "held-links" => packets::HELD_LINKS,
+//!     }
+//! }
+//! ```
+//!
+//! A row has the variant, the type of the fault's own options if it has any, its name for users,
+//! and its `FaultDef`: a constant with its description and its properties. The macro generates the
+//! enum `FaultKind` without the options, the enum `Fault` with them, and the matches that connect
+//! the two.
 //!
 //! A new variant of the public `FaultKind` would break users' exhaustive matches. A fault under
 //! `later` therefore becomes a constant, with the value `Own(OwnFault(name, Some(LaterFault::…)))`.
@@ -12,6 +27,8 @@ macro_rules! fault_list {
             $($(#[$later_doc:meta])* $constant:ident: $later:ident($later_options:ty) = $later_name:literal => $later_def:path,)+
         }
     ) => {
+        // This declares the enum, with `ALL`, `name()` and the conversions from and to text. The
+        // constants after `with` are listed in `ALL` too.
         words! {
             /// A kind of fault.
             FaultKind, "a fault", { $($(#[$doc])* $variant = $name,)+ }
@@ -35,7 +52,8 @@ macro_rules! fault_list {
         }
 
         impl Fault {
-            /// Converts a fault of a schedule, as [`KindOptions::read`] does.
+            /// Validates the options of a scheduled fault, for a cluster of `nodes` nodes. Writes
+            /// their defaults back to `written`, so that a saved schedule shows them.
             pub fn read(written: &mut ScheduledFault, nodes: usize) -> Result<Fault, String> {
                 Ok(match written.fault {
                     $(FaultKind::$variant => {
@@ -54,6 +72,8 @@ macro_rules! fault_list {
                     FaultKind::Own(OwnFault($later_name, Some(LaterFault::$later)));
             )+
 
+            /// Returns the fault's definition, completed with its kind and the names of its
+            /// options.
             pub(crate) const fn def(self) -> &'static FaultDef {
                 match self {
                     $(FaultKind::$variant => &FaultDef {

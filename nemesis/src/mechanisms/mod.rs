@@ -1,5 +1,24 @@
-//! Control of nodes and links, for any fault. These modules depend only on the
-//! [vocabulary](crate::vocabulary), random numbers and each other.
+//! The means by which faults act on nodes and links. These modules know nothing of schedules or
+//! reports, and depend only on the [vocabulary](crate::vocabulary), random numbers and each other.
+//!
+//! | module | holds |
+//! |---|---|
+//! | `control` | the traits through which the nemesis controls processes and links |
+//! | `process` | starts, kills, pauses and watches the processes of nodes |
+//! | `commands` | runs a manifest's commands, for remote nodes and its own faults |
+//! | `links` | a TCP proxy for each pair of nodes, which can be cut |
+//! | `switch`, `netns` | the virtual network, which forwards every packet, and its namespaces |
+//! | `packet_faults`, `holds` | the effects of faults such as `delay`, and of `held-links`, in both networks |
+//! | `ports`, `loopback` | free ports and loopback addresses for nodes |
+//! | `claim` | reserves those against other processes of Tribunal |
+//! | `host_names` | a private `/etc/hosts` |
+//! | `disk` | intercepts file calls, and simulates power losses |
+//! | `corrupt_file` | damages a file of a node that is down |
+//! | `clock` | changes a node's time of day |
+//! | `container_paths` | paths within a container or an image |
+//! | `voidstar` | our version of the library through which Antithesis's SDKs report assertions |
+//! | `hangup` | finds out whether this process should end with its terminal |
+//! | `join`, `worker` | waits for several futures; a thread that ends when its input is closed |
 
 #[cfg(unix)]
 #[cfg_attr(target_os = "linux", path = "claim/abstract_sockets.rs")]
@@ -50,7 +69,8 @@ pub use control::{ClientTraffic, Network, ObservedCalls, Processes};
 
 /// A future that a trait object can return.
 ///
-/// Other slow functions return one too, so that their code is not compiled again for each caller.
+/// Other slow functions return one too, to save compile time. The body of an `async fn` becomes
+/// part of each caller's future, and is compiled again in each calling crate. A boxed one is not.
 pub use tribunal_adapter::BoxFuture;
 
 #[doc(hidden)] // former names

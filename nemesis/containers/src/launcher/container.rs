@@ -1,5 +1,11 @@
-//! A running container, as its launcher sees it: starts it through the OCI runtime, stops it, and
-//! reaps its processes.
+//! Starts a container through an OCI runtime such as runc, stops it, and reaps its processes.
+//!
+//! This code runs in the *launcher*, the process that the harness starts for each node of a Compose
+//! file. The launcher also executes *commands* in the container, such as health checks and tests.
+//!
+//! The runtime starts the container's first process, or a command, and then exits (`--detach`). The
+//! launcher is a subreaper, so the kernel makes it the parent of these orphans. That is how it
+//! learns their exit statuses.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -21,8 +27,8 @@ use super::bundle::Bundle;
 use super::signals;
 use crate::layout::Launch;
 
-/// The number of exit statuses that are kept: the maximum number of clients in a run, each of which
-/// can have a command.
+/// The number of exit statuses that are kept. Each client of a run can have one command under way,
+/// and this is the maximum number of clients.
 const ENDS_KEPT: usize = 1024;
 
 pub struct Container {
@@ -112,7 +118,8 @@ impl Container {
         Ok((Arc::new(container), copying))
     }
 
-    /// Waits until the container ends, and stops it if the harness asks.
+    /// Waits until the container ends. Stops it if the harness asks for that, by sending SIGTERM to
+    /// the launcher.
     pub fn wait(&self) -> ContainerEnd {
         let mut was_asked = false;
         loop {
@@ -121,6 +128,7 @@ impl Container {
                 return ContainerEnd { status, was_asked };
             }
 
+            // This blocks until the next SIGCHLD or SIGTERM.
             if signals::next_is_stop() {
                 was_asked = true;
                 self.stop();
@@ -128,9 +136,9 @@ impl Container {
         }
     }
 
-    /// Reaps ended children, and returns the status of the first process if it has ended. This
-    /// thread adopts that process when the runtime's helpers are gone, and also each command in the
-    /// container.
+    /// Reaps ended children, and returns the status of the first process if it has ended. Keeps the
+    /// other statuses for `status_of`. This runs on the launcher's main thread, to which the kernel
+    /// gives the orphans.
     fn reap(&self) -> Option<WaitStatus> {
         // The other threads wait for their own children.
         let flags = WaitPidFlag::WNOHANG | WaitPidFlag::__WNOTHREAD;
@@ -192,14 +200,15 @@ impl Container {
     }
 }
 
-/// Returns the runtime's command, without a cgroup, which would remain after a SIGKILL. Signals do
-/// all that faults need.
+/// Returns the beginning of a call to the runtime. The container should get no cgroup, because that
+/// would remain after a SIGKILL of the launcher. Faults need only signals.
 fn runtime_command(launch: &Launch, bundle: &Bundle) -> Command {
     let mut command = Command::new(&launch.runtime);
     command.arg("--root").arg(bundle.folder.join("state"));
     if launch.runtime.ends_with("crun") {
         command.args(["--cgroup-manager", "disabled"]);
     } else {
+        // runc cannot turn cgroups off. With this flag, it goes on when it may not create one.
         command.args(["--rootless", "true"]);
     }
 

@@ -1,7 +1,14 @@
-//! Cleans up the folder of a run, so that it has only files that the user can read and delete.
+//! Cleans up the folder of a run after its containers have ended. They leave three problems there:
 //!
-//! The *janitor* is a helper process that `Session` starts. It outlives the command, so the
-//! clean-up also happens after a kill. A *launcher* is the process that runs a node's container.
+//! - Secrets, in the copies of mounted files and in the files from which containers are started.
+//!   These are removed.
+//! - Copies of the project's source files, which its test runner would find. These are renamed.
+//! - Files of the containers' users, which the real user can neither read nor delete. These are
+//!   given to the real user. This code runs in the containers' user namespace, where that user is
+//!   root.
+//!
+//! A run that ends normally calls `clean_up` itself. The *janitor* is a helper process that
+//! outlives `tribunal`, and calls it even after a kill.
 
 use std::ffi::OsStr;
 use std::fs::{self, Permissions};
@@ -40,8 +47,7 @@ pub fn clean_up_after_end() {
     }
 }
 
-/// Removes the launchers' files and the copies of mounted files, and gives all other files to the
-/// user. Errors are ignored, because nobody could act on them.
+/// Cleans up the folder of one run. Errors are ignored, because nobody could act on them.
 pub fn clean_up(run: &Path) {
     let _ = fs::remove_dir_all(run.join(SHARED).join(SHARED_MOUNTS));
     let _ = fs::remove_dir_all(run.join(SHARED).join(FILES));
@@ -63,6 +69,8 @@ pub fn clean_up(run: &Path) {
     }
 }
 
+/// Removes the configs from the data folder of a node, and renames the source files there. The
+/// node's `Launch`, which describes its container, says where the configs are.
 fn clean_up_disk(node: &Path) {
     let text = fs::read(node.join(SCRATCH).join(LAUNCH_FILE)).unwrap_or_default();
     let Ok(launch) = serde_json::from_slice::<Launch>(&text) else {
@@ -70,8 +78,9 @@ fn clean_up_disk(node: &Path) {
     };
 
     for mount in &launch.mounts {
-        // Remove configs, which can have passwords. Skip a path in which the container has put a
-        // link, because the link could lead to a file of the host.
+        // `InRoot` is a config of the Compose file that was written among the container's own
+        // files. Remove it, because it can have passwords. Skip a path in which the container has
+        // put a link, because the link could lead to a file of the host.
         if let Storage::InRoot { path, .. } = &mount.storage
             && path.canonicalize().is_ok_and(|real| real == *path)
         {
@@ -81,8 +90,11 @@ fn clean_up_disk(node: &Path) {
     rename_sources(&launch.node.data);
 }
 
-/// Adds `.copy` to the names of source files. A `chown` in a container copies a whole project into
-/// the run, where the project's test runner would find everything twice.
+/// Adds `.copy` to the names of source files, and replaces links.
+///
+/// A mounted project is an overlay, whose upper layer is in the run's folder. A `chown -R` in a
+/// container copies every file of the project into that layer. The run's folder often lies within
+/// the project, so its test runner would find every test twice.
 fn rename_sources(folder: &Path) {
     let entries = Vec::from_iter(fs::read_dir(folder).into_iter().flatten().flatten());
     for entry in entries {

@@ -1,6 +1,9 @@
-//! An attempt at a scenario: its place, its rank and its number of turns. The *place* is a service,
-//! or the connections to one. In each *turn*, the attempt writes one script, which is played as one
-//! round.
+//! `Attempt`: the plan to try one built-in scenario at one service, or at the connections to one.
+//!
+//! For example, the scenario `failover` makes one attempt that cuts off the leader of `db`, and a
+//! less important one that pauses it. An attempt has one or more *turns*. In each, it writes the
+//! steps of one round, often for other nodes or with other timing. The report says that a scenario
+//! was *reached* if one of its rounds did all that its steps say.
 
 use std::time::Duration;
 
@@ -29,16 +32,22 @@ pub enum Rank {
     Spare,
     /// An attempt at the end of the load, so that the final reads follow it.
     Closing,
-    /// An attempt after all others, which no more requests follow.
+    /// The very last attempt. The clients send nothing after its rounds, because any request could
+    /// hide the bug that it looks for.
     Last,
 }
 
-/// An event that a turn is meant to bring about, but cannot force.
+/// An event that a turn is meant to bring about, but cannot force. If no turn has shown it, the
+/// report says so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Evidence {
-    /// An `await write-traffic` was met. A turn does not count without that.
+    /// The target was taking part in a write just before its fault, as the step `await
+    /// write-traffic` shows. A turn without that does not make its scenario reached.
     WriteTraffic,
+    /// A caller has timed out. The scenario can be reached without that.
     Timeout,
+    /// The fault came at a system call that the service seldom makes, such as the rename of a
+    /// snapshot.
     RareCall,
 }
 
@@ -52,7 +61,7 @@ impl Evidence {
     }
 }
 
-/// A scenario at one place.
+/// A scenario at one service, or at the connections to one.
 #[derive(Clone, Debug)]
 pub struct Attempt {
     pub rank: Rank,
@@ -60,6 +69,7 @@ pub struct Attempt {
     pub service: usize,
     /// The connections that the attempt hits, if it hits no nodes.
     pub edge: Option<Targets>,
+    /// The main kind of fault. A `script` that works with several kinds reads its kind from here.
     pub kind: FaultKind,
     /// The minimum number of turns. The script is then repeated until `repeats_for` has passed.
     pub turns: usize,

@@ -1,15 +1,16 @@
-//! The scenario `crash-at-output`: a node crashes at each step of its protocol, after each kind of
-//! message and around the write of each kind of record. In a system without replicas, no other node
-//! can stand in for the crashed one. Each such crash then has its own recovery (Bernstein,
-//! Hadzilacos and Goodman, "Concurrency Control and Recovery in Database Systems", §7.4).
+//! The scenario `crash-at-output`: a node of a built-in system crashes right after an *output* of
+//! its state machine. An output is a message that the node sends, or a record that it writes to its
+//! disk. The fault `crash-at` does that.
 //!
-//! Replicas crash all together instead, during an election. They crash at the first message that
-//! leaves a node while an earlier write to its disk is not yet durable.
+//! - In a system without replicas, such as two-phase commit, no other node can stand in for the
+//!   crashed one. Each step of the protocol has its own recovery (Bernstein, Hadzilacos and
+//!   Goodman, "Concurrency Control and Recovery in Database Systems", §7.4). So `crash` tries every
+//!   kind of output.
+//! - Replicas would hide the mistake of one node. So `crash_in_election` crashes them all together,
+//!   to find a vote that is sent before it is durable.
 //!
-//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
-//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
-//! `Spare`. `allows(kind, n)` checks that the service may get a fault while `n` of its nodes are
-//! away.
+//! An `Attempt` tries one of these at one service, in rounds that are called *turns*. `allows(kind,
+//! n)` checks that the service may get this kind of fault on `n` nodes.
 
 use rand::RngExt;
 use tribunal_nemesis::FaultKind::{CrashAt, Kill};
@@ -17,6 +18,7 @@ use tribunal_nemesis::FaultKind::{CrashAt, Kill};
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter, ServiceLayout};
 
 pub const SCENARIO: Scenario = Scenario {
+    // Reports mention the scenario only for a system that it applies to.
     is_listed: |layout| attempts(layout).is_ok(),
     ..Scenario::new("crash-at-output", attempts)
 };
@@ -61,7 +63,8 @@ fn crash(script: &mut ScriptWriter<'_>) {
         SHORT_ABSENCE
     };
 
-    // A message often goes to several nodes, of which only the first ones then get it.
+    // Crash after the first or the second such output. A message often goes to several nodes, of
+    // which only the first ones then get it.
     let ordinal = script.rng.random_range(1..=2);
     let victim = script.name("victim", "any", &[]);
     steps!(
@@ -70,8 +73,12 @@ fn crash(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// Kills the leader, and crashes the others at a message that overtakes a write. In a correct
-/// protocol, that message is the first proposal of the winner.
+/// Kills the leader, and crashes the others at the first `early-send`: a message that leaves a node
+/// while an earlier write to its disk is not yet durable.
+///
+/// In a correct protocol, that is the winner's first proposal, which may safely overtake the
+/// winner's own write. In a faulty one, it is a vote, which its sender has forgotten after the
+/// crash.
 fn crash_in_election(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     let rest = script.name("rest", "all", &[&old]);
@@ -82,8 +89,8 @@ fn crash_in_election(script: &mut ScriptWriter<'_>) {
     );
 }
 
-/// Returns the crash points of a service: each message, and each record before and after it is
-/// persisted.
+/// Returns the outputs of a service, as `--crash` writes them: each message, and each record before
+/// and after it is persisted.
 fn outputs_of(service: &ServiceLayout) -> Vec<String> {
     let kinds = &service.crash_kinds;
     let messages = kinds.messages.iter().map(|it| format!("send:{it}"));

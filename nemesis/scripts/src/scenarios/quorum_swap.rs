@@ -2,12 +2,20 @@
 //! so everything depends on what that node remembers (Paxos Made Simple, §2.2). It crashes when it
 //! has just sent a message, and has not yet synced.
 //!
+//! The steps call the leader `head`, and divide five nodes like this:
+//!
+//! ```text
+//!   first majority    early  early  shared
+//!   second majority                 shared  late  late
+//! ```
+//!
+//! First `late` is killed, so only the first majority takes writes. Then `early` and `shared`
+//! crash, and `late` and `shared` come back. A `heal` step restarts a killed node.
+//!
 //! In a variant, a deposed leader is needed for the next majority, which must choose between two
 //! logs that end differently (Raft paper, §5.4.1).
 //!
-//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
-//! *turns*. The steps call the leader `head`. The minority `early` belongs to the first majority,
-//! and the minority `late` to the second.
+//! An `Attempt` tries one variant at one service, in rounds that are called *turns*.
 
 use std::time::Duration;
 
@@ -17,11 +25,12 @@ use tribunal_nemesis::FaultKind::{CrashAt, Kill, Partition, SlowDisk};
 use super::{Attempt, Layout, Obstacle, Rank, Scenario, ScriptWriter};
 
 pub const SCENARIO: Scenario = Scenario {
+    // Reports mention the scenario only for a system that it applies to.
     is_listed: |layout| attempts(layout).is_ok(),
     ..Scenario::new("quorum-swap", attempts)
 };
 
-/// The time for which a script is repeated: about two more turns.
+/// The time for which an attempt is repeated. That gives about two more turns.
 const REPEATS_FOR: Duration = Duration::from_millis(1700);
 
 /// The time within which the shared node crashes under load.
@@ -39,6 +48,7 @@ const SLOW_SYNC: &str = "300ms";
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut clusters = layout.clusters(3)?;
     // The scripts need a known leader, and a service that promises to serve with a bare majority.
+    // `spare_nodes` is the number of nodes that it promises to do without.
     clusters.retain(|(_, it)| it.leader.is_some() && it.spare_nodes == (it.nodes.len() - 1) / 2);
 
     let mut attempts = Vec::new();
@@ -72,6 +82,7 @@ fn kill_minority(script: &mut ScriptWriter<'_>) -> (String, String) {
     (head, late)
 }
 
+/// Names a largest minority that leaves out the node `except`, and returns the name.
 fn name_minority(script: &mut ScriptWriter<'_>, name: &str, except: &str) -> String {
     script.name(
         name,
@@ -81,7 +92,8 @@ fn name_minority(script: &mut ScriptWriter<'_>, name: &str, except: &str) -> Str
 }
 
 /// Swaps the majorities while the shared node's disk is slow. A correct majority acknowledges
-/// nothing while one of its nodes waits for a sync.
+/// nothing while one of its nodes waits for a sync. A faulty one acknowledges writes that are still
+/// queued behind that sync, in the node's memory. The kill is meant to lose those.
 fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
     let (head, late) = kill_minority(script);
     let shared = if script.turn.is_multiple_of(2) {
@@ -95,6 +107,7 @@ fn swap_behind_slow_disk(script: &mut ScriptWriter<'_>) {
         "slow-disk {shared} --strength {SLOW_SYNC}",
         "sleep {UNSYNCED_TIME}",
         "kill {early}",
+        // A node can be under only one fault, so heal the slow disk just before the kill.
         "heal {shared}",
         "kill {shared}",
         "heal {late}",
@@ -117,7 +130,8 @@ fn swap(script: &mut ScriptWriter<'_>) {
         (head, "early-answer")
     };
     let early = name_minority(script, "early", &shared);
-    // Crash at the first, second or third such output.
+    // Crash at the first, second or third such output. With `--at 0s`, the fault waits for it in
+    // the background while the steps go on.
     let ordinal = script.rng.random_range(1..=3);
     steps!(
         script,

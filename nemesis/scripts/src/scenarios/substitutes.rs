@@ -1,8 +1,9 @@
-//! Fits a script to a contract. Where the contract forbids a kill, a pause or a cut takes its
-//! place: most scripts only need the node to be away.
+//! Fits the steps of a built-in scenario to a system's contract.
 //!
-//! Every script is written for a system that survives all faults. This one rule fits it to the contract, so no
-//! scenario needs a variant for that.
+//! Each scenario is written for a system that survives all faults. But most of its kills only serve
+//! to keep a node away until a later `heal`. If the contract forbids such a kill, a pause or a
+//! partition does that job too. So `kill old` becomes `pause old`, and no scenario needs a variant
+//! for such systems.
 
 use std::time::Duration;
 
@@ -39,9 +40,14 @@ pub(super) fn fit_to_contract(mut steps: Vec<Step>, layout: &Layout) -> Option<V
     }
 }
 
-/// Returns the positions of the faults that the run lacks, that go beyond the contract, or whose
-/// nodes would not come back for the rest of the script. Returns `None` for a malformed script.
+/// Returns the positions of the forbidden faults, or `None` for a malformed script. A fault is
+/// forbidden in three cases:
+///
+/// 1. Together with the faults that it overlaps, it hits more nodes than the contract allows.
+/// 2. The run does not inject its kind, for example because `--faults` leaves that out.
+/// 3. A later step heals it, but its node may not come back in time.
 fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
+    // A dry run yields the faults, with made-up times that show which of them overlap.
     let script = Script::generated("", steps.to_vec());
     let outline = Outline::of(&script, layout.node_count() as Node).ok()?;
 
@@ -54,9 +60,10 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
         let (positions, faults): (Vec<usize>, Vec<ScheduledFault>) = own.unzip();
 
         let nodes = service.nodes.len();
-        // Find the faults that exceed the contract's limits. For a kind in `by_themselves`, only
-        // faults of that kind count against its limit.
+        // Case 1. A contract can give a kind a limit of its own, against which the nodes under
+        // other faults do not count. `by_themselves` lists those kinds.
         let mut indices = (service.budget).exceeded_apart(&faults, nodes, &service.by_themselves);
+        // Case 2.
         indices.extend((0..faults.len()).filter(|index| {
             let kind = faults[*index].fault;
             SUBSTITUTES.contains(&kind) && !service.kinds.contains(&kind)
@@ -64,8 +71,8 @@ fn find_forbidden(steps: &[Step], layout: &Layout) -> Option<Vec<usize>> {
         forbidden.extend(indices.into_iter().map(|index| positions[index]));
 
         for (position, fault) in positions.into_iter().zip(&faults) {
-            // A node that recovers its state from the other nodes may not get ready while they have
-            // faults, so the script cannot rely on its return.
+            // Case 3. A node that recovers its state from the other nodes may not get ready while
+            // they have faults.
             if service.may_need_others_after(fault.fault) && is_healed_later(steps, position) {
                 forbidden.push(position);
             }
@@ -89,10 +96,11 @@ fn as_seen_by(service: &ServiceLayout, fault: &ScheduledFault) -> Option<Schedul
 
     // Drop the trigger point. Later steps begin only when the fault is in place, so its wait causes
     // no overlap with them.
-    //
-    // A node that needs the others counts for the whole round, because a later kill would wait for
-    // it in vain.
     own.after = None;
+
+    // A node that recovers its state from the others may stay unready after its heal. A later kill
+    // waits until the contract allows one more, and would wait for this node in vain. So count the
+    // node for the whole round.
     if service.may_need_others_after(own.fault) {
         own.lasts = WHOLE_ROUND;
     }

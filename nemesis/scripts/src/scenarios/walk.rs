@@ -13,20 +13,15 @@
 //! without a script for each.
 //!
 //! The walk finds bugs by the number of its tries, so it waits for no recovery and for no node. A
-//! move that the contract forbids takes another form, and a fault that the contract has no room for
-//! at its time is skipped.
+//! move usually ends after 1 to 8 writes, and a round has up to six moves.
 //!
-//! A round has up to six moves and one theme: deposed leaders, restarts, races, timeouts, moves in
-//! the middle of an election, or a mix. A move ends after 1 to 8 writes, or after at most a few
-//! failover times. The fault `held-links` *holds* links: it delays their traffic. Where links can
-//! be held, every third round has only held links, contention and restarts. If the contract does
-//! not allow two minorities at once, a cut is healed just before the next cut. If it allows no
-//! restart during a cut, the restart replaces the cut.
+//! This file decides which walks a system gets, and for how long. Its modules write the steps of a
+//! round:
 //!
 //! | module | holds |
 //! |---|---|
-//! | `gait` | the parameters that each round chooses at random |
-//! | `walker` | the steps of the moves |
+//! | `gait` | the round's theme, such as many restarts, and its random parameters |
+//! | `walker` | the steps of the moves, and the forms that they take under a strict contract |
 //! | `choices`, `absence` | the nodes and faults of the moves, and the contract's room for them |
 
 mod absence;
@@ -47,7 +42,7 @@ pub const SCENARIO: Scenario = Scenario {
     ..Scenario::new("walk", attempts)
 };
 
-/// The ways to take a node away. Each can replace the one before it.
+/// The ways to take a node away. The walk uses the first that the run and the contract allow.
 const ABSENCES: [FaultKind; 3] = [Partition, Pause, Kill];
 
 const RESTARTS: [FaultKind; 2] = [Kill, PowerLoss];
@@ -61,8 +56,9 @@ const TIME_WITH_SHORT_TIMERS: Duration = Duration::from_secs(15);
 /// The time of a walk through the whole system. Without majorities, few orders of faults differ.
 const TIME_THROUGH_SYSTEM: Duration = Duration::from_secs(6);
 
-/// The minimum number of rounds, which an `Attempt` calls turns. The last of them is the first with
-/// held links, and a report says so if there was no time for it.
+/// The minimum numbers of rounds, which an `Attempt` calls turns. The first round with the fault
+/// `held-links`, which stalls single connections, is the third among replicas and the second
+/// through the system. These numbers include it, so a report says if there was no time for it.
 const TURNS_AMONG_REPLICAS: usize = 3;
 const TURNS_THROUGH_SYSTEM: usize = 2;
 
@@ -75,8 +71,9 @@ pub enum Ground {
     WholeSystem,
 }
 
-/// Returns the walks to try: one for each service with replicas, and at most one through the whole
-/// system.
+/// Returns the walks to try. Each service with replicas gets its own. One more goes through the
+/// whole system, if that has several services, or a service without replicas. Without any walk, the
+/// error says what the system lacks.
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     if layout.node_count() == 1 {
         return Err(Obstacle::Needs("more --nodes"));
@@ -110,6 +107,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     layout.require_any(attempts, Partition)
 }
 
+/// Returns whether the service's nodes work together, and are not known to keep each key on only
+/// one node.
 fn has_replicas(service: &ServiceLayout) -> bool {
     service.is_cluster && !service.is_unreplicated
 }
@@ -140,7 +139,7 @@ impl Ground {
         }
     }
 
-    /// Returns the services of this ground whose links may all be held.
+    /// Returns the services of this ground that allow `held-links` on all their nodes.
     fn held_services<'a>(
         self,
         script: &ScriptWriter<'a>,

@@ -1,6 +1,9 @@
-//! `ScriptWriter`: the facts that a scenario has when it writes the steps of a turn, and helpers
-//! for writing them. An *attempt* tries a scenario at one service, and each of its *turns* is
-//! played as one round.
+//! `ScriptWriter`, with which a built-in scenario writes the steps of a round just before the round
+//! is played. It has the facts that the run has learnt so far, and helpers that write steps as
+//! text.
+//!
+//! The writer is for one *attempt*, which tries a scenario at one service. The attempt's rounds are
+//! called *turns*. `Layout` describes the system's services and their contracts.
 
 use std::time::Duration;
 
@@ -37,7 +40,7 @@ pub struct ScriptWriter<'a> {
     pub turn: usize,
     /// True if a node of the service has just reported that it leads.
     pub has_leader: bool,
-    /// The calls that the service has made on its files while it served, the rarest first.
+    /// The system calls that the service has made on its files while it served, the rarest first.
     pub calls: Vec<FileCall>,
     /// The longest failover of the run so far, or `None` until it has seen one.
     pub longest_failover: Option<Duration>,
@@ -59,20 +62,22 @@ pub struct FileCall {
 }
 
 impl FileCall {
+    /// Returns whether this call is an `action` that a crash should wait for. Random crashes seldom
+    /// hit a rare call, or one that creates, renames or deletes a file.
     pub fn is_worth_a_crash(&self, action: FileAction) -> bool {
         self.action == action && (self.is_rare || action.changes_names())
     }
 }
 
 impl<'a> ScriptWriter<'a> {
-    /// Lets the attempt write its steps, and fits them to the contract. Returns no steps if they
-    /// cannot fit.
+    /// Lets the attempt write its steps, and fits them to the contract: a forbidden kill becomes a
+    /// pause or a partition, for example. Returns no steps if they cannot fit.
     pub fn write(mut self) -> Vec<Step> {
         (self.attempt.script)(&mut self);
 
         // Only faults that end processes need fitting. The scenario itself has checked its other
-        // kinds against the contract. A fault that may be skipped needs no fitting either, because
-        // the player skips it if the contract has no room.
+        // kinds against the contract. Nor does a fault with `--within` and `--optional` need it,
+        // because the round skips that fault if the contract does not allow it at its time.
         let mut faults = self.steps.iter().filter_map(Step::fault);
         if faults.any(|it| it.kind().ends_processes() && !it.may_be_skipped()) {
             return fit_to_contract(self.steps, self.layout).unwrap_or_default();
@@ -88,8 +93,9 @@ impl<'a> ScriptWriter<'a> {
         &self.layout.services[self.attempt.service]
     }
 
-    /// Names some nodes of the service, and returns the word for them. A service's only node needs
-    /// no name.
+    /// Adds a step that names some nodes of the service, and returns the word by which later steps
+    /// refer to them. `name("victim", "any", &["old"])` adds `victim = any of db except old`, and
+    /// returns `victim`. A service's only node needs no such step, so its own name is returned.
     pub(super) fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
         let service = self.service();
         if service.nodes.len() == 1 {
@@ -102,6 +108,7 @@ impl<'a> ScriptWriter<'a> {
             name.push('_');
         }
         let mut text = format!("{name} = {choice}");
+        // Only a system of several services needs `of`.
         if self.layout.is_composed() {
             text += &format!(" of {}", service.name);
         }
@@ -112,12 +119,13 @@ impl<'a> ScriptWriter<'a> {
         name
     }
 
-    /// Names the leader. Without a known leader, each turn tries another node.
+    /// Names the leader, or `any` node if no leader is known. `any` chooses another node in each
+    /// round, so some turn hits the leader.
     pub(super) fn name_leader(&mut self, name: &str) -> String {
         self.name(name, if self.has_leader { "leader" } else { "any" }, &[])
     }
 
-    /// Names the leader in every second turn, and each node in turn between those.
+    /// Names the leader in even turns, and any node in odd ones.
     pub(super) fn name_victim(&mut self) -> String {
         if self.turn.is_multiple_of(2) {
             return self.name_leader("victim");
@@ -140,7 +148,9 @@ impl<'a> ScriptWriter<'a> {
         self.attempt.edge.clone().unwrap_or_else(of_clients)
     }
 
-    /// Returns whether a fault can wait for this file action, and will not wait long.
+    /// Returns whether a fault can have this file action as its trigger point, and will not wait
+    /// long. `can_aim` checks that the service's file calls are intercepted, and that its contract
+    /// allows a fault at any time.
     pub(super) fn can_aim_at(&self, action: FileAction) -> bool {
         let is_frequent = |call: &FileCall| call.action == action && call.is_frequent;
         self.service().can_aim() && self.calls.iter().any(is_frequent)
@@ -151,8 +161,8 @@ impl<'a> ScriptWriter<'a> {
         self.service().has_clients && self.layout.has_workload
     }
 
-    /// Holds the latest fault for `usual`, which outlasts the usual timeouts. The time shrinks for
-    /// a system with shorter ones.
+    /// Adds a `hold` step, which waits until the latest fault has lasted `usual`. That time
+    /// outlasts the usual timeouts, and shrinks for a system with shorter ones.
     pub(super) fn outlast_timeouts(&mut self, usual: Duration) {
         let known = self
             .layout

@@ -1,8 +1,13 @@
-//! Decides what happens to the packets of one directed link.
+//! Decides what happens to the packets of one directed link in the *switch*, the harness's virtual
+//! network, which forwards every packet between the nodes.
 //!
 //! A cut stops all packets, resets their connections, or *mutes* the link: only acknowledgements
 //! pass, so that data still flows the other way. A *probe* is a datagram with which the harness
 //! tests whether a link is cut.
+//!
+//! On an open link, faults such as `loss` and `delay` apply, and so does `held-links`. A *hold*
+//! here is always a delay by that fault. Only some names that are shared with the proxies say
+//! "held" for data that a cut has *stopped*: `take_held`, `bytes_held` and `streams_held`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -22,6 +27,9 @@ use crate::vocabulary::{Cut, FaultKind, Strength};
 #[derive(Default)]
 pub struct LinkRules {
     pub cuts: CutCounts,
+    /// The faults on single packets, such as `loss` and `delay`. This is our own imitation of
+    /// Linux's network emulator. Its count of `affected` packets is the evidence that they took
+    /// effect.
     pub netem: Netem,
     /// The state of the fault `held-links`. A *hold* delays one connection for a while, and other
     /// traffic overtakes it.
@@ -47,8 +55,9 @@ pub enum PacketFate {
     Passes(u32, Option<Instant>),
     /// This packet goes to the receiver instead.
     Replaced(Vec<u8>),
-    /// The packet's connection is reset. The first packet here goes to the sender, and the second
-    /// to the receiver.
+    /// The packet's connection is reset. The first packet here is a reset for the sender, and the
+    /// second is one for the receiver. That is `None` for the first packet of a connection, which
+    /// the receiver does not know yet.
     Reset(Vec<u8>, Option<Vec<u8>>),
     Dropped,
 }
@@ -77,8 +86,6 @@ impl LinkRules {
     }
 
     /// Takes the packets that a cut has stopped and kept, which the switch delivers at the heal.
-    /// "Held" here, and in the counters `bytes_held` and `streams_held`, means stopped by a cut. It
-    /// has nothing to do with `held-links`.
     pub fn take_held(&mut self) -> impl Iterator<Item = Vec<u8>> + use<> {
         self.reset.clear();
         std::mem::take(&mut self.stopped).into_values()
@@ -181,6 +188,8 @@ impl LinkRules {
         let Some(tcp) = TcpSegment::parse(packet) else {
             return;
         };
+        // `is_missed_before(packet, kept)` is true if the receiver needs `packet` before `kept`, as
+        // with a retransmission of earlier data.
         match self.stopped.get_mut(&tcp.connection(packet)) {
             // The receiver needs `kept` first, so keep that packet. Copy the newer acknowledgement
             // from `packet` into it, since the receiver would refuse one that is far out of date.

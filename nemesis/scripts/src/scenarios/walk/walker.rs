@@ -1,8 +1,20 @@
 //! Writes the steps of one round of the walk. Each *move* takes some nodes away, and brings back
 //! those of the previous move.
 //!
-//! A move names all its nodes before its first fault. Only the previous move's fault is in place
-//! then, so no name has to wait for a node.
+//! A plain second move looks like this:
+//!
+//! ```text
+//! await 2 writes --within 2000ms --optional
+//! cut2 = leader or any except cut1
+//! partition cut2 --cut reset --within 50ms --optional
+//! heal partition cut1
+//! ```
+//!
+//! An `Absence` is some nodes with a fault, and prints as the beginning of its step: `partition
+//! cut2 --cut reset`.
+//!
+//! A step that names nodes, such as `cut2 = …`, waits if too few are running and connected. So a
+//! move names all its nodes before its first fault, while only the previous move's nodes are away.
 //!
 //! Waits are measured in *failover times*: the time that the system needs to replace its leader.
 
@@ -18,8 +30,9 @@ use super::gait::{Gait, Pace};
 use super::{ABSENCES, Ground, RESTARTS};
 use crate::scenarios::ScriptWriter;
 
-/// The flags that skip a fault if it cannot begin at once. The previous move's heal is verified in
-/// this time, but a node that is still starting is not awaited.
+/// The flags that skip a fault if the contract does not allow it within 50 ms. An earlier fault
+/// counts against the contract until its heal is verified. The time is enough for that after a
+/// partition, and deliberately too short to wait for a node that is starting.
 const OR_SKIP: &str = "--within 50ms --optional";
 
 /// A move ends after at most two to the power of this number of writes. More would let every node
@@ -79,7 +92,8 @@ impl<'a> Walker<'a, '_> {
         self.wait();
     }
 
-    /// Restarts a node while the responses to its last message are under way, or held.
+    /// Writes one move of a round without cuts. It may restart a node while the responses to its
+    /// last message are under way, or held.
     fn race(&mut self) {
         self.wait();
         if self.chance(self.gait.shares.restart)
@@ -92,7 +106,12 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Writes one move. Returns the fault that stays until the next move.
+    /// Writes one move, which ends the `last` fault. Returns the fault that stays until the next
+    /// move. The move takes one of three forms:
+    ///
+    /// 1. With a restart, the nodes that stay are down while the majorities are swapped.
+    /// 2. If the contract has no room for that, the restart takes the place of the cut.
+    /// 3. Otherwise the next nodes are only taken away.
     fn move_on(&mut self, last: Option<&Absence<'a>>) -> Option<Absence<'a>> {
         // A hasty move comes as soon as a node has sent a message, in the middle of an election or
         // a catch-up.
@@ -101,6 +120,7 @@ impl<'a> Walker<'a, '_> {
             self.wait();
         }
 
+        // The walk is only attempted if some service allows one of these faults.
         let service = self.draw_service(&ABSENCES, last.as_slice());
         let next = self.choose_next(service.expect("its attempt has one"), last);
 
@@ -116,8 +136,6 @@ impl<'a> Walker<'a, '_> {
             self.await_send(&next.group);
         }
 
-        // If the contract has no room for a restart in addition to a cut, the restart takes the
-        // cut's place.
         let Group { service, size, .. } = next.group;
         if wants_restart && let Some(kind) = self.draw_restart(service, size, &[]) {
             self.heal(last);
@@ -224,7 +242,8 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Restarts nodes with a fault and its heal. `--for 0s` would wait until the nodes are ready.
+    /// Restarts nodes with a fault and a separate `heal`, which does not wait. With `--for 0s`, the
+    /// step would wait until the nodes are ready.
     fn restart(&mut self, absence: &Absence<'_>) {
         self.take_away(absence);
         self.heal(Some(absence));
@@ -234,6 +253,7 @@ impl<'a> Walker<'a, '_> {
         self.script.rng.random_bool(share)
     }
 
+    /// Converts a number of failover times to milliseconds.
     fn millis(&self, failovers: f64) -> u128 {
         self.gait.failover.mul_f64(failovers).as_millis()
     }

@@ -1,9 +1,16 @@
-//! The order in which the disks that a crash can leave are tried.
+//! The order in which `tribunal crashes` tries the disks that a crash can leave.
 //!
-//! A *crash point* is a position between two calls of a recording. A *change*, or *step*, is the
-//! smallest part of a call that can be lost, and is identified by its index in `Recording::steps`.
-//! A *model* here is a `DiskModel`: the rules for what a crash can lose. The strongest, `Kill`,
-//! loses nothing. `Ext4`, `Zeros` and `Posix` each allow more losses.
+//! The input is a `Recording` of the system calls with which nodes changed their files. A *crash
+//! point* is a position just before one of these calls. A *change*, or *step*, is the smallest part
+//! of a call that can be lost, and is identified by its index in `Recording::steps`. A *model* here
+//! is a `DiskModel`, the rules for what a crash can lose. Each allows more than the one before:
+//!
+//! | model | a crash |
+//! |---|---|
+//! | `Kill`, the strongest | loses nothing |
+//! | `Ext4` | loses unsynced changes, but names, sizes and appends arrive in order |
+//! | `Zeros` | can also keep a new size without the appended data, which then reads as zeros |
+//! | `Posix`, the weakest | can also reorder changes of names, and tear a page |
 //!
 //! There is rarely time for all disks, so the plan goes in passes: each crash point gets one disk,
 //! then each gets another. A point first loses all its unsynced changes, then singles out one
@@ -74,7 +81,8 @@ impl CrashState {
 pub struct CrashPlan<'a> {
     /// The number of crash points.
     pub points: usize,
-    /// True if every crash point so far had few enough unsynced changes to try all combinations.
+    /// True if the plan can yield every possible disk: no mapped file has changed, and every crash
+    /// point so far had few enough unsynced changes to try all combinations.
     pub is_exhaustive: bool,
     recording: &'a Recording,
     /// The disk models, from the strongest to the weakest that is asked for.
@@ -108,11 +116,17 @@ enum Selection {
 /// A way to single out one change.
 #[derive(Clone, Copy)]
 enum Variation {
+    /// Keeps the change, and loses all others.
     OnlyKept,
+    /// Loses the change, and keeps all others.
     OnlyLost,
+    /// Keeps everything up to and including the change, and loses the rest.
     LastKept,
+    /// Loses all changes to the same file.
     WholeFileLost,
+    /// Tears the change, so that only its first half arrives. Later changes are lost.
     FirstHalfKept,
+    /// The same, but only the second half arrives.
     SecondHalfKept,
     /// Ignores the change, and loses changes at random. This reaches further combinations where
     /// there are too many to try all.
@@ -166,7 +180,9 @@ impl Selection {
                 Variation::OnlyLost => step == chosen,
                 Variation::LastKept => step > chosen,
                 Variation::WholeFileLost => steps[step].inode == steps[chosen].inode,
-                // The next step may be the new size. It arrives, so that the half can be seen.
+                // In an append, the step after a page is the file's new size. Keep `chosen + 1`, or
+                // the torn page would lie beyond the end of the file. The torn step itself is among
+                // the lost ones exactly if its first half arrives; see `CrashState::torn`.
                 Variation::FirstHalfKept => step == chosen || step > chosen + 1,
                 Variation::SecondHalfKept => step > chosen + 1,
                 Variation::Random => rng.below(4) == 0,
@@ -226,11 +242,13 @@ pub(super) fn draw_loss(
 fn crash_points(recording: &Recording, calls: Range<usize>, weakest: DiskModel) -> Vec<usize> {
     let points = calls.filter(|&place| {
         let call = &recording.calls[place];
-        // A point before another service's sync is an empty call, so look at the real call behind
-        // it.
+        // A service may also crash just before another service's sync. The recording marks that
+        // point with an entry that changes nothing, in front of the sync. So look past such
+        // entries.
         let is_at_sync = recording.calls[recording.next_real_call(place)].is_sync;
-        // A kill is tried before every call, and a power loss only before a sync or at the end of a
-        // phase.
+        // A kill is tried before every call. A power loss is tried only before a sync, and at the
+        // end of the workload or of a node's process (a *phase*). That covers the points in
+        // between, whose disks result from losing the later changes.
         let is_wanted = weakest == DiskModel::Kill || is_at_sync || recording.is_phase_end(place);
         // A call without a time is a change that was found in a mapped file. The time of a crash
         // there would be unknown.
@@ -289,6 +307,7 @@ impl CrashPlan<'_> {
         let points = crash_points(recording, calls, weakest);
         let mut models = Vec::new();
         for model in [Kill, Ext4, Zeros, Posix] {
+            // Models sort from the strongest to the weakest.
             if model <= weakest {
                 models.push(Dependencies::new(recording, model));
             }
@@ -426,6 +445,9 @@ impl Recording {
 
     /// Returns the same crash, except that each size that has arrived also has its appended data.
     /// [`DiskModel::Ext4`] allows the result unless the crash needs [`DiskModel::Posix`].
+    ///
+    /// A store may refuse to start from a file that ends in zeros. To prove that the zeros were the
+    /// reason, it must then start from this disk.
     pub fn without_zeros(&self, crash: &CrashState) -> CrashState {
         if crash.model != DiskModel::Zeros {
             return crash.clone();

@@ -1,7 +1,13 @@
 //! Begins and ends recordings, and checks them against the real files.
 //!
-//! A *recording* lists the file calls of all nodes. A *crash point* is a position in it at which a
-//! crash is simulated. A *phase* ends with the workload, or with a node's process.
+//! A *recording* lists the system calls with which nodes change their files. `tribunal crashes`
+//! records a workload once, and then builds the disks that a power loss can leave at each *crash
+//! point* in it. Those disks are only right if the recording is complete. So at the end of the
+//! workload, and again after the shutdown, `end_phase` checks that the recorded calls explain the
+//! real files.
+//!
+//! The fault `power-loss` uses a recorder too, to learn which changes it may undo. Its recording is
+//! called an *account*: it is for one node, and forgets the changes that are durable.
 
 use std::fs;
 use std::io;
@@ -18,8 +24,8 @@ use super::image::DiskImage;
 use super::recording::{REFUSED, Recording, RecordingStage};
 use crate::disk::calls::{OpenFile, READS_MAX};
 
-/// The time between two comparisons of the real files with the recording. All attempts together
-/// give a busy host two seconds.
+/// The time between two comparisons of the real files with the recording. There are up to
+/// `READS_MAX` comparisons, which together give a busy host two seconds.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Records the changes to the data folders of all nodes.
@@ -47,7 +53,7 @@ impl CallRecorder {
     }
 
     /// Creates a recorder that keeps an account of one data folder, from the first call of its
-    /// node. An account holds only the changes that are not safe yet.
+    /// node.
     pub(crate) fn for_account(folder: PathBuf) -> CallRecorder {
         CallRecorder {
             recording: Mutex::new(Recording::new_account(folder)),
@@ -105,15 +111,18 @@ impl CallRecorder {
             .map(|(note, _)| *note)
     }
 
+    /// Returns whether a file is on the same file system as the data folders.
     pub(crate) fn is_on_data_device(&self, file: OpenFile) -> bool {
         file.metadata().map(|about| about.dev()) == self.device
     }
 
-    /// Lets all changes so far count as synced, as if each node had called `sync`.
+    /// Lets all changes so far count as synced, as if each node had called `sync`. This is for the
+    /// first start of containers, whose entry points seldom sync the files that they set up.
     pub fn assume_sync(&self) {
         let mut recording = self.lock();
         recording.compare_watched();
-        // A file whose content no call explains is harmless once everything counts as synced.
+        // A file may have got its content without a recorded call. That is harmless here, because
+        // no crash can take the content away any more.
         recording.unexplained_file = None;
         for node in 0..recording.folders.len() {
             let began = recording.begin_call(node, "sync what the first start wrote".to_owned());
@@ -131,8 +140,9 @@ impl CallRecorder {
         }
     }
 
-    /// Adds a crash point for each node. Returns the number of calls, or the path of a file that
-    /// differs from the recording. Nodes wait in the meantime.
+    /// Marks the end of the workload or of the shutdown, with a crash point for each node. Returns
+    /// the number of calls, or the path of a file that differs from the recording. Nodes wait in
+    /// the meantime.
     pub fn end_phase(&self) -> io::Result<Result<usize, PathBuf>> {
         let mut recording = self.lock();
         for node in 0..recording.folders.len() {

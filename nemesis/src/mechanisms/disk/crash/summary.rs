@@ -1,4 +1,9 @@
-//! Sums up the unsynced writes of a crash by file.
+//! Sums up the unsynced writes of a simulated crash by file, for the report of `tribunal crashes`.
+//!
+//! A `Recording` has the nodes' system calls on files (`calls`). Each call is a range of `steps`,
+//! the smallest changes that a disk can lose, such as one page of a write. A `CrashState` refers to
+//! both by their indices: the crash comes just before the call `crash.call`, and `unsynced` and
+//! `lost` are sets of steps.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -60,6 +65,7 @@ impl Recording {
         files
     }
 
+    /// Returns the file of a step, if the step is part of a write.
     fn written_file(&self, step: usize) -> Option<InodeId> {
         let step = &self.steps[step];
         match step.change {
@@ -68,9 +74,11 @@ impl Recording {
         }
     }
 
+    /// Returns whether the node that makes this call has synced the file at any earlier time.
     fn is_synced_before(&self, id: InodeId, call: usize) -> bool {
         let call = &self.calls[call];
         self.steps[..call.steps.start].iter().any(|step| {
+            // A sync without a file, as by `sync` or `syncfs`, covers all files.
             let is_covered = step.node == call.node && step.inode.is_none_or(|synced| synced == id);
             is_covered && matches!(step.change, Change::Sync { .. })
         })

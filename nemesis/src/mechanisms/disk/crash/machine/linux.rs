@@ -1,9 +1,13 @@
 //! Uses namespaces to give a thread, and every process that it starts, a *private machine*: its own
 //! boot id and mounts, and optionally its own network. This needs no root.
 //!
-//! A power failure gives a host a new boot id, and some stores check their files only then. Many
-//! stores also save their paths and addresses. So clusters that restart from the same disk at the
-//! same time must all find the same paths and addresses.
+//! `tribunal crashes` restarts a cluster on many disks that a power failure could have left. It
+//! needs private machines for two reasons:
+//!
+//! - A real power failure gives a host a new boot id, and some stores check their files only then.
+//! - Several disks are tested in parallel, each by its own cluster. But many stores save their
+//!   paths and addresses in their files. So all these clusters must have the paths and addresses of
+//!   the original one, at the same time.
 
 use std::fs::{self, File};
 use std::io;
@@ -69,9 +73,12 @@ impl PrivateMachine {
         Ok(PrivateMachine { boot_id })
     }
 
-    /// Like [`enter`](Self::enter), but the thread also sees `copy` in place of `folder`. The
-    /// thread gets its own network, in which it leases the cluster addresses that `address` belongs
-    /// to.
+    /// Like [`enter`](Self::enter), but the thread also sees `copy` in place of `folder`, and gets
+    /// its own network.
+    ///
+    /// Each cluster takes a block of loopback addresses, such as 127.5.0.0/16. A cluster that this
+    /// thread starts takes the block that contains `address`, which is always free in the new
+    /// network.
     pub fn enter_copy(folder: &Path, copy: &Path, address: IpAddr) -> io::Result<PrivateMachine> {
         let machine = PrivateMachine::enter(copy)?;
         mount(Some(copy), folder, NONE, MsFlags::MS_BIND, NONE)?;
@@ -83,9 +90,11 @@ impl PrivateMachine {
         Ok(machine)
     }
 
-    /// Gives this thread shared memory that ends with the machine. A server that is killed leaves
-    /// its segments behind. The next server starts from another copy of the disk, so it cannot find
-    /// them to remove them.
+    /// Gives this thread shared memory that ends with the machine.
+    ///
+    /// A server that is killed leaves its segments behind. Normally its next start finds them
+    /// through its data folder, and removes them. Here each start gets another disk, so they would
+    /// pile up on the host.
     ///
     /// `folder` stays visible, even if it is in `/dev/shm`.
     pub fn isolate_shared_memory(&self, folder: &Path) -> io::Result<()> {

@@ -1,8 +1,11 @@
-//! Records a sync for each file that the kernel would have synced. The harness intercepts the calls
-//! of a node with seccomp, and records them to work out which disks a crash can leave.
+//! Records a node's syncs. The harness intercepts the calls of a node with seccomp, and records its
+//! changes to files, to work out which disks a crash can leave. A sync makes some of those changes
+//! durable, so this module finds the files and ranges that it covers.
 //!
-//! `tribunal crashes` keeps a full recording. A run keeps an *account*, which has only the unsynced
-//! changes.
+//! `tribunal crashes` keeps a full recording. Its crashes are only simulated, so most syncs need
+//! not really happen, and are answered with success without reaching the kernel. The fault
+//! `power-loss` keeps an *account*, which has only the unsynced changes, and leaves all syncs to
+//! the kernel.
 
 use std::ops::Range;
 
@@ -25,15 +28,19 @@ struct SyncedRange {
 /// A sync that has begun.
 pub struct PendingSync {
     ranges: Vec<SyncedRange>,
-    /// The number of steps that were recorded before the sync began.
+    /// The number of changes that were recorded before the sync began. It covers only those.
     began: usize,
-    /// The generation of the sync's recording, which may have ended by the time the sync finishes.
+    /// The serial number of the sync's recording. The recorder may have begun another by the time
+    /// the sync finishes.
     generation: u64,
 }
 
 impl PendingSync {
-    /// Sleeps for the duration of a sync, and then records it. A response that wrongly does not
-    /// wait for the sync can reach its client in the meantime.
+    /// Sleeps for the duration of a real sync, and then records it.
+    ///
+    /// The sleep exposes a node that acknowledges a write without waiting for its sync. The
+    /// acknowledgement reaches the client in the meantime, so a crash before the sync loses an
+    /// acknowledged write.
     pub fn finish_later(self, recorder: &CallRecorder, node: usize) {
         thread::sleep(SYNC_TIME);
         let mut recording = recorder.lock();
@@ -51,13 +58,15 @@ impl PendingSync {
 }
 
 impl NodeCall<'_> {
-    /// Decides whether the kernel performs a sync. It does for each sync that it might refuse, and
-    /// for the syncs of a run, whose timing matters. The other syncs would only cost time.
+    /// Decides whether a sync continues to the kernel, or gets a faked success (`DONE`) to save
+    /// time.
     pub fn reply_to_sync(&self, scope: &SyncScope, recorder: &CallRecorder) -> CallReply {
         match scope {
+            // In a run, the timing of syncs matters.
             _ if self.recording.is_account() => CallReply::Continue,
             SyncScope::File(file) if recorder.is_on_data_device(*file) => DONE,
             SyncScope::FileSystem(_) | SyncScope::Everything => DONE,
+            // The kernel might refuse any other sync, and the node must see that.
             _ => CallReply::Continue,
         }
     }
@@ -73,6 +82,8 @@ impl NodeCall<'_> {
         None
     }
 
+    /// Records a sync that a fault has failed. Linux then marks the file's dirty pages as clean, so
+    /// no later sync saves them.
     pub fn record_failed_sync(&mut self, scope: &SyncScope) {
         // `find_open` returns the recorded file behind the call's descriptor.
         if let (SyncScope::File(_), Some(id)) = (scope, self.find_open()) {
@@ -80,7 +91,8 @@ impl NodeCall<'_> {
         }
     }
 
-    /// Finds the ranges that a sync covers. Returns `None` if there is nothing to record.
+    /// Finds the ranges that a sync covers. Returns `None` if it covers none, or no recording is in
+    /// progress.
     fn begin_sync(&mut self, scope: SyncScope) -> Option<PendingSync> {
         if self.recording.is_idle() {
             return None;
@@ -143,7 +155,8 @@ impl NodeCall<'_> {
             None => self.synced_elsewhere(path, self.is_on_data_device(path))?,
         };
         // `mprotect` may have made the mapping writable since it was created. Writes to memory
-        // cause no calls, so the file must be compared with the recording from now on.
+        // cause no calls, so watch the file from now on: compare it with the recording at later
+        // calls, for as long as this process has it mapped.
         if range.is_writable && self.recording.find(self.node, path) == Some(id) {
             self.recording.watch(self.node, id, name.clone(), path);
             self.recording.note_mapping(id, self.call.whole_process());
@@ -160,8 +173,12 @@ impl NodeCall<'_> {
         device(path) == device(&self.recording.folders[self.node])
     }
 
-    /// Returns a placeholder for a synced file that the recording does not have. On ext4, such a
-    /// sync commits the names in the data folder too, if both share a file system.
+    /// Returns a placeholder for a synced file that the recording does not have, or `None` if the
+    /// file is on another file system than the data folder.
+    ///
+    /// On ext4, a sync of any file commits the journal, and so makes earlier creations and renames
+    /// in the data folder durable. The disk models with a journal apply that to every recorded
+    /// sync. So a sync of an empty placeholder has just this effect, and saves no data.
     fn synced_elsewhere(&mut self, path: &Path, shares_file_system: bool) -> Option<InodeId> {
         if self.recording.name_of(self.node, path).is_some() {
             let call = format!("sync {}", self.name(path));
