@@ -1,5 +1,6 @@
 //! The launcher, which is the process of a node: it starts the node's container, and exits as the
-//! container does.
+//! container does. The rest of the harness therefore needs to know nothing about containers. It
+//! starts, signals and kills the launcher like the program of any other node.
 //!
 //! ```text
 //!   harness ── launcher ── the container's first process, which the runtime has left to it
@@ -21,10 +22,16 @@
 //! | `resolver` | the name server |
 //! | `requests`, [`client`], `execution`, `readiness` | probes and commands |
 //!
-//! To the rest of the harness, a container is therefore a service like any other, with this
-//! command.
+//! # Jobs
 //!
-//! A *job* is a container that does its work and exits, unlike a server.
+//! A *job* is a container that does its work and exits, unlike a server. The harness would take the
+//! exit of a server for a crash, so the launcher distinguishes three kinds of job:
+//!
+//! | job | recognised by | the launcher |
+//! |---|---|---|
+//! | declared | the harness knows that it runs once (`is_once`) | exits with it, or retries a failure if it has `restart` |
+//! | undeclared | it exits with 0, and has never listened on its ports | stays alive without a container |
+//! | endless | it soon exits with 0, has never served, and has `restart: always` | starts it again and again |
 
 mod bundle;
 mod cgroup_files;
@@ -58,7 +65,7 @@ pub const LAUNCH_FILE: &str = "launch.json";
 /// The pause before a job runs again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// The longest time that a repeating job may run. Docker, too, counts a container that has run this
+/// The longest time that an endless job may run. Docker, too, counts a container that has run this
 /// long as started successfully.
 const JOB_TIME_MAX: Duration = Duration::from_secs(10);
 
@@ -66,8 +73,8 @@ const JOB_TIME_MAX: Duration = Duration::from_secs(10);
 pub fn run() -> Result<u8, String> {
     let launch = Arc::new(read_launch()?);
     signals::block();
-    // A job that has finished before does not run again. A `Note` is a marker file that outlasts
-    // the launcher.
+    // An undeclared job that has finished under an earlier launcher does not run again. A `Note` is
+    // a marker file that outlasts the launcher.
     if Note::Finished.exists(&launch.node.data) {
         return stay_as_finished(&RequestServer::start(&launch)?);
     }
@@ -79,9 +86,8 @@ pub fn run() -> Result<u8, String> {
     let server = RequestServer::start(&launch)?;
 
     let end = run_container(&launch, &bundle, &server)?;
-    // Unless a job has finished, end as the container did: with the same exit code, or by the same
-    // signal.
-    if !is_finished_job(&launch, end) {
+    // Usually, end as the container did: with the same exit code, or by the same signal.
+    if !is_undeclared_job(&launch, end) {
         return Ok(end.imitate());
     }
 
@@ -96,25 +102,27 @@ fn read_launch() -> Result<Launch, String> {
     serde_json::from_slice(&text).map_err(|error| format!("{}: {error}", file.display()))
 }
 
-/// Runs the container until it ends for good. The harness restarts only long-running nodes, so a
-/// job with `restart` is repeated here.
+/// Runs the container until it ends for good. The harness restarts only servers, so a job with
+/// `restart` is started again here.
 fn run_container(
     launch: &Arc<Launch>,
     bundle: &Arc<Bundle>,
     server: &RequestServer,
 ) -> Result<ContainerEnd, String> {
-    let is_repeated = launch.node.is_once && launch.service.restart != Restart::Never;
+    let is_declared_job = launch.node.is_once;
+    let retries_failure = is_declared_job && launch.service.restart != Restart::Never;
     loop {
         let (container, output) = Container::start(launch, bundle)?;
         server.serve(Arc::clone(&container));
         let end = container.wait();
         let _ = output.join();
 
-        // The readiness check reads the note `Repeats`. `was_asked` is true if the harness asked
-        // for a shutdown.
-        if is_repeating_job(&container, end) {
+        let has_failed = !end.is_success() && !end.was_asked;
+        let needs_retry = retries_failure && has_failed;
+        if is_endless_job(&container, end) {
+            // Tell the readiness check, which would otherwise wait for a server.
             Note::Repeats.write(&launch.node.data, "");
-        } else if !is_repeated || end.is_success() || end.was_asked {
+        } else if !needs_retry {
             return Ok(end);
         }
         thread::sleep(RETRY_DELAY);
@@ -124,18 +132,23 @@ fn run_container(
 /// Returns whether the container was a job, although its Compose file does not declare it as one.
 /// Many Compose files have a container that fills a database or creates a bucket, and nothing waits
 /// for it. Only its exit shows that it is not a server.
-fn is_finished_job(launch: &Launch, end: ContainerEnd) -> bool {
+fn is_undeclared_job(launch: &Launch, end: ContainerEnd) -> bool {
     let may_be_job = !launch.node.is_once && launch.service.restart != Restart::Always;
     may_be_job && end.is_success() && !end.was_asked && !Note::Listened.exists(&launch.node.data)
 }
 
-/// Returns whether the container is a job with `restart: always`, which it often gets from a YAML
-/// anchor. Its node would never stay up, so the launcher stays up and repeats it.
-fn is_repeating_job(container: &Container, end: ContainerEnd) -> bool {
+/// Returns whether the container is a job with `restart: always`. Compose files often share that
+/// policy among all services through a YAML anchor, so their jobs get it too. If the launcher
+/// exited with such a job, its node would never stay up.
+fn is_endless_job(container: &Container, end: ContainerEnd) -> bool {
     let launch = &*container.launch;
-    let is_endless = !launch.node.is_once && launch.service.restart == Restart::Always;
+    let always_restarts = !launch.node.is_once && launch.service.restart == Restart::Always;
     let is_brief = container.began.elapsed() < JOB_TIME_MAX;
-    is_endless && is_brief && end.is_success() && !end.was_asked && !readiness::has_served(launch)
+    always_restarts
+        && is_brief
+        && end.is_success()
+        && !end.was_asked
+        && !readiness::has_served(launch)
 }
 
 /// Keeps the launcher alive until it is stopped, so that the node does not look crashed.

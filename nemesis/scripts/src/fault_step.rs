@@ -1,9 +1,17 @@
-//! The step that starts a fault. It takes the arguments of `tribunal fault`, and some that only a
-//! script can have. A *script* is the list of steps of a scenario.
+//! The step of a scenario that starts a fault: its parser, its text, and its conversion to and from
+//! the `ScheduledFault` that the nemesis injects.
 //!
-//! A *timed* fault starts at its `--at`. A *held* fault has no `--for`, and lasts until a later
-//! step heals it. With `--or-rarest`, a trigger point may use the node's rarest files if the files
-//! of `--file` never get their call.
+//! The step takes the arguments of `tribunal fault` (a `FaultOrder`), and some of its own:
+//!
+//! | step | meaning |
+//! |---|---|
+//! | `kill n1` | a *held* fault: it has no `--for`, and lasts until a later step heals it |
+//! | `pause n1 --for 2s` | the next step waits until the fault is over |
+//! | `pause n1 --for 2s --at 5s` | a *timed* fault: it starts in the background, 5 s into the round |
+//! | `kill n1 --after write:3 --file 'wal/*'` | waits for a trigger point, the third write under `wal/` |
+//! | `kill n1 --within 50ms --optional` | is skipped if it cannot begin within 50 ms |
+//! | `crash-at n1 --crash send:vote#2` | n1 exits after the second vote that it sends |
+//! | `partition n1 --link n1,n2` | cuts only the link between n1 and n2 |
 
 use std::fmt;
 use std::time::Duration;
@@ -25,14 +33,20 @@ pub struct FaultStep {
     /// The time of the round at which it starts. The script goes on meanwhile.
     #[arg(long, value_parser = parse_time, requires = "lasts")]
     pub at: Option<Duration>,
+    // The event that the fault waits for, usually a trigger point.
     #[arg(long, value_parser = parse_trigger)]
     pub after: Option<TriggerEvent>,
     /// The time for which it waits for its trigger point. Without one, it is skipped unless its nodes are
     /// free and the contract has room for it within this time.
+    // That is, without `--after`, the fault is skipped if it cannot begin in this time. It can
+    // begin when its nodes run, and the contract allows it on top of the faults that are in place.
     #[arg(long, value_parser = parse_time)]
     pub within: Option<Duration>,
     /// Whether the rarest files stand in for a `--file` that has never had its call, as after a fix that
     /// adds a temporary file.
+    // For example, a step waits for a write to `snapshot`, but a fixed server writes `snapshot.tmp`
+    // and renames it. The trigger point would never come. With this flag, later rounds wait at the
+    // files on which the node makes the awaited system call least often.
     #[arg(long = "or-rarest", requires_all = ["after", "file"], conflicts_with = "at")]
     pub can_change_file: bool,
     // The file call that must come before the trigger point of `--after`.
@@ -44,12 +58,16 @@ pub struct FaultStep {
     // True if the clients pause first, so that the last acknowledged write is known.
     #[arg(long)]
     pub(crate) quiet: bool,
+    // The output of a built-in node after which `crash-at` ends it: a kind of message or disk write
+    // (`output`), and which one of that kind, counted from 1 (`ordinal`).
     #[arg(long)]
     crash: Option<CrashChoice>,
     // The time between the crash of the first target and the kill of the others.
     #[arg(long, value_parser = parse_time, requires = "crash")]
     lag: Option<Duration>,
     /// Each has two names or nodes, with a comma.
+    // The links that a partition cuts. An end is a node, or a name that an earlier step has bound,
+    // such as `old` after `old = leader`.
     #[arg(long = "link", conflicts_with = "peer")]
     pub links: Vec<String>,
 }
@@ -137,8 +155,8 @@ impl FaultStep {
         Ok(links)
     }
 
-    /// Returns the validated fault. Names that earlier steps have bound, such as `old` after
-    /// `old = leader`, must already be replaced by nodes.
+    /// Returns the validated fault, for a system with this number of `nodes`. Names such as `old`
+    /// must already be replaced by nodes.
     pub(crate) fn to_fault(&self, nodes: Node) -> Result<ScheduledFault, String> {
         let mut fault = self.order.to_fault(&self.checked_links()?, nodes)?;
         fault.at = self.at.unwrap_or_default();
@@ -152,10 +170,14 @@ impl FaultStep {
             lag: self.lag.unwrap_or_default(),
         });
 
-        // `FaultOrder` has set `sync` to 0, which cuts the power at once. An explicit `--sync`
-        // replaces that. A fault with a trigger point and a length gets `None`, so that the power
-        // fails within the awaited call, and may tear it.
-        if self.sync.is_some() || self.after.is_some() && !self.is_held() {
+        // `sync` says when a power loss happens:
+        //
+        // - With `--sync 3`, it is `Some(3)`: the power fails at the third sync.
+        // - With `--after` and `--for`, it is `None`. The power can then fail within the awaited
+        //   system call, and tear a write.
+        // - Otherwise it keeps the `Some(0)` that `FaultOrder` gives every power loss: at once.
+        let has_trigger_and_length = self.after.is_some() && !self.is_held();
+        if self.sync.is_some() || has_trigger_and_length {
             fault.sync = self.sync;
         }
         fault.checked(nodes.into())
@@ -227,6 +249,7 @@ fn trigger_word(event: TriggerEvent) -> String {
     }
 }
 
+/// Parses the value of `--since`, such as `create:snap/*`.
 fn parse_precursor(word: &str) -> Result<Precursor, String> {
     let expected = "expected a call and its files, such as create:snap/*";
     let (call, file) = word.split_once(':').ok_or(expected)?;

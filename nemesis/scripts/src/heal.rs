@@ -1,9 +1,21 @@
-//! Finds the faults that a `heal` or a `start` step ends: those that were started with the same
-//! target words, or else those on the same nodes.
+//! Finds the faults that a `heal` or a `start` step of a scenario ends. These are *held* faults:
+//! they have no `--for`, and last until such a step.
 //!
-//! A *held* fault is one that lasts until such a step. A target word can be a node, a service, a
-//! role such as `leader`, or a name that an earlier step has bound, such as `old` after
-//! `old = leader`.
+//! A step lists its targets as *words* with commas. A word can be a node, a service, a role such as
+//! `leader`, or a name that an earlier step has bound. Faults are matched by their words first, and
+//! otherwise by their nodes. Suppose that `old = leader` has found n1, and that `partition old` and
+//! `kill n2,n3` are in place:
+//!
+//! | step | ends | matched by |
+//! |---|---|---|
+//! | `heal old`, `heal partition old` | the partition | its word |
+//! | `heal n1` | the partition | its nodes |
+//! | `heal partition` | the partition | its kind |
+//! | `heal n2`, `start n2` | the kill of n2, but not that of n3 | its nodes |
+//! | `heal`, `heal all` | everything | |
+//!
+//! The nemesis can only heal whole faults. So for `heal n2`, the kill must have been started as two
+//! faults, one for each node. `split_for_heals` looks ahead in the steps to arrange that.
 
 use std::fmt;
 
@@ -25,7 +37,7 @@ pub struct FaultFilter {
     pub(crate) targets: Option<String>,
 }
 
-/// A fault that waits to be healed, or one node's part of it.
+/// A held fault, or one node's part of a held fault that was split.
 #[derive(Clone)]
 pub(crate) struct HeldPart<'a> {
     /// The fault's position among the faults of the round.
@@ -54,13 +66,15 @@ impl FaultFilter {
         has_targets && self.has_kind_of(fault)
     }
 
-    /// Updates the filter's kind, if it has one, after its fault was changed to `kind`.
+    /// Replaces the filter's kind, if it has one. When `kill old` becomes `pause old` to fit a
+    /// contract, `heal kill old` must become `heal pause old`.
     pub(crate) fn replace_kind(&mut self, kind: FaultKind) {
         self.kind = self.kind.and(Some(kind));
     }
 
-    /// Returns the filter with only the targets that held faults in `steps` have. Returns `None` if
-    /// that leaves all targets, or none.
+    /// Returns the filter with only the targets that held faults in `steps` have. `tribunal shrink`
+    /// needs this: after it has dropped `kill b`, `heal a,b` must become `heal a`. Returns `None`
+    /// if narrowing cannot mend the step, because it would remove no target, or all.
     pub fn narrowed_to(&self, steps: &[Step]) -> Option<FaultFilter> {
         let faults = steps.iter().filter_map(Step::fault);
         let selected = faults.filter(|it| it.is_held() && self.selects(it));
@@ -74,45 +88,50 @@ impl FaultFilter {
         })
     }
 
-    /// Returns the indices of the faults that the filter heals. Fails unless each of its targets
-    /// has one.
+    /// Returns the indices of the faults that a `heal` with this filter ends. An index may occur
+    /// twice. Fails if nothing matches, or if one of the filter's words matches nothing.
     pub(crate) fn find_healed(
         &self,
         held: &[HeldPart<'_>],
         names: &RoundNames,
     ) -> Result<Vec<usize>, String> {
-        // First match by words. Words that match no fault may still mean its nodes, its kind or
-        // `all`.
+        // 1. Take the faults whose words are all in the filter.
         let mut healed = Vec::from_iter(held.iter().filter(|it| self.selects(it.step)));
-        // The filter's words that the faults found so far do not account for.
-        let other_words = self.words_beyond(&Vec::from_iter(healed.iter().map(|it| it.step)));
-        let nodes = Vec::from_iter(
+        let unmatched_words = self.words_beyond(&Vec::from_iter(healed.iter().map(|it| it.step)));
+        let listed_nodes = Vec::from_iter(
             self.words()
                 .flat_map(|word| names.nodes(word).unwrap_or_default()),
         );
 
+        // 2. Add the faults that are meant in another way.
+        let means_all = unmatched_words == ["all"];
         for part in held.iter().filter(|it| self.has_kind_of(it.step)) {
-            // True if the fault may be matched by its nodes: a word is still unaccounted for, or
-            // the filter lists one of the fault's targets.
-            let is_meant = !other_words.is_empty() || self.shares_word_with(part.step);
-            // True for `heal all`, and for a kind as in `heal pause`. If that word also names
-            // nodes, it means the nodes.
-            let is_named = other_words == ["all"]
-                || other_words == [part.step.kind().name()] && nodes.is_empty();
-            if is_named || is_meant && part.is_within(&nodes) {
+            // As in `heal pause`. If that word also names nodes, it means the nodes.
+            let means_kind =
+                unmatched_words == [part.step.kind().name()] && listed_nodes.is_empty();
+
+            // If all words have matched, leave other faults on the same nodes alone. The exception
+            // is a fault that shares a word: after `partition a` and `kill a,b`, `heal a` also ends
+            // a's part of the kill.
+            let may_match_by_nodes =
+                !unmatched_words.is_empty() || self.shares_word_with(part.step);
+            let means_nodes = may_match_by_nodes && part.is_within(&listed_nodes);
+
+            if means_all || means_kind || means_nodes {
                 healed.push(part);
             }
         }
 
-        // Each remaining word must have matched: all its nodes, or a fault of its kind.
-        let has_all = other_words.iter().all(|word| match names.nodes(word) {
+        // 3. Check that each word left from step 1 has matched: all its nodes, or a fault of its
+        //    kind.
+        let is_each_word_matched = unmatched_words.iter().all(|word| match names.nodes(word) {
             _ if *word == "all" => true,
             Ok(nodes) => nodes
                 .iter()
                 .all(|node| healed.iter().any(|it| it.nodes.contains(node))),
             Err(_) => healed.iter().any(|it| it.step.kind().name() == *word),
         });
-        if healed.is_empty() || !has_all {
+        if healed.is_empty() || !is_each_word_matched {
             return Err(self.explain_mismatch(held));
         }
         Ok(healed.iter().map(|it| it.index).collect())
@@ -122,7 +141,7 @@ impl FaultFilter {
         self.targets.iter().flat_map(|it| it.split(','))
     }
 
-    /// Returns the filter's targets with which none of these faults was started.
+    /// Returns the filter's words with which none of these faults was started.
     fn words_beyond(&self, faults: &[&FaultStep]) -> Vec<&str> {
         let known = Vec::from_iter(faults.iter().flat_map(|it| it.target().split(',')));
         self.words().filter(|it| !known.contains(it)).collect()
@@ -166,21 +185,23 @@ impl HeldPart<'_> {
 }
 
 impl StartStep {
-    /// Returns the nodes that this step starts, each with the index of the fault that took it down,
-    /// unless it is `unstarted`. `all` means all nodes that are down.
+    /// Returns the nodes that this step starts, each with the index of the fault that took it down.
+    /// The `unstarted` nodes have never run, and have no such fault. `start all` means all nodes
+    /// that are down.
     pub(crate) fn find_nodes(
         &self,
         held: &[HeldPart<'_>],
         unstarted: &[Node],
         names: &RoundNames,
     ) -> Result<Vec<(Node, Option<usize>)>, String> {
-        let ended = Vec::from_iter(
+        // The faults that leave their nodes dead: `kill`, `terminate` and `power-loss`.
+        let kills = Vec::from_iter(
             held.iter()
                 .filter(|it| ENDING_KINDS.contains(&it.step.kind())),
         );
 
         // Match by the fault's target word first: after `kill leader`, no node has that role.
-        let named = ended
+        let named = kills
             .iter()
             .filter(|it| self.nodes == "all" || it.step.target() == self.nodes);
         let mut nodes = Vec::from_iter(named.flat_map(|it| it.nodes.clone()));
@@ -199,7 +220,7 @@ impl StartStep {
 
         let mut found = Vec::new();
         for node in &nodes {
-            match ended.iter().find(|it| it.nodes.contains(node)) {
+            match kills.iter().find(|it| it.nodes.contains(node)) {
                 Some(fault) if fault.is_within(&nodes) => found.push((*node, Some(fault.index))),
                 Some(fault) => {
                     return Err(format!(
@@ -238,8 +259,9 @@ pub(crate) fn split_for_heals(
     position: usize,
     node_count: Node,
 ) -> Vec<ScheduledFault> {
-    // Other faults share a trigger or a side of a partition, so they cannot be split. The nodes of
-    // a `--quiet` fault share the pause of the clients that comes before it.
+    // A kill, terminate, power loss or pause hits each node by itself. The nodes of a partition, in
+    // contrast, form one side together. Nor can a fault be split if its nodes share one trigger
+    // point (`--after`), or one pause of the clients before it (`--quiet`).
     let is_node_by_node = ENDING_KINDS.contains(&fault.fault) || fault.fault == FaultKind::Pause;
     let can_split = is_node_by_node && fault.after.is_none() && !fault.quiet;
 
@@ -255,7 +277,8 @@ pub(crate) fn split_for_heals(
 }
 
 /// Returns whether a later `heal` or `start` may end the fault at `position` for only some of its
-/// nodes.
+/// nodes. Names are not bound yet, so this follows the held faults through the steps by their words
+/// alone.
 fn may_end_in_parts(steps: &[Step], position: usize) -> bool {
     let mut held: Vec<(usize, &FaultStep)> = Vec::new();
     for (current, step) in steps.iter().enumerate() {
@@ -276,12 +299,12 @@ fn may_end_in_parts(steps: &[Step], position: usize) -> bool {
             held.extract_if(.., |(_, it)| filter.selects(it))
                 .map(|(_, it)| it),
         );
-        let mut other_words = filter.words_beyond(&ended).into_iter();
+        let mut unmatched_words = filter.words_beyond(&ended).into_iter();
         // A word that matches no fault's target, and is neither `all` nor a kind, must stand for
         // nodes. They are not known yet, so they may be some of this fault's nodes.
-        let goes_by_nodes = other_words.any(|word| word != "all" && parse_kind(word).is_err());
-        let own = held.iter().find(|(index, _)| *index == position);
-        if own.is_some_and(|(_, fault)| goes_by_nodes || filter.shares_word_with(fault)) {
+        let goes_by_nodes = unmatched_words.any(|word| word != "all" && parse_kind(word).is_err());
+        let still_held = held.iter().find(|(index, _)| *index == position);
+        if still_held.is_some_and(|(_, fault)| goes_by_nodes || filter.shares_word_with(fault)) {
             return true;
         }
     }

@@ -1,12 +1,23 @@
-//! Dry-runs a script without a cluster, to find its mistakes and everything that it needs from a
-//! system.
+//! Dry-runs a script, the steps of a scenario, before any node starts. That finds the script's
+//! mistakes, and its `Outline`: everything that it needs from a system, such as a contract that
+//! allows its faults.
 //!
-//! A step such as `old = leader` gives a name to nodes, which are known only in a real round. Here
-//! names get different nodes where they can, which is the worst case for a contract. A *role* is a
-//! word such as `leader` that a step uses without naming it first.
+//! For example, on three nodes:
 //!
-//! A node is *away* if it is down, paused or cut off. A *held* fault lasts until a later step heals
-//! it. A *timed* fault starts at its `--at`.
+//! | position | step | the dry run |
+//! |---|---|---|
+//! | 0 | `old = leader` | assumes that n1 leads, and notes that the nodes must report a leader |
+//! | 1 | `partition old` | notes a partition of n1 from 1 ms on |
+//! | 2 | `await failover` | notes that one node is away during a wait |
+//! | 3 | `kill follower --for 0s` | assumes that n2 leads, and notes a kill of n3 from 3 to 4 ms |
+//! | 4 | `heal old` | ends the partition at 4 ms, so the contract must allow it together with the kill |
+//!
+//! The nodes behind a name such as `old` are known only in a real round. Here names get different
+//! nodes where they can, which is the worst case for a contract. A *role* is a word such as
+//! `follower` that a step uses without naming it first.
+//!
+//! A node is *away* if it is down, paused or cut off. A *held* fault has no `--for`, and lasts
+//! until a later step heals it. A *timed* fault starts in the background, at its `--at`.
 
 use std::time::Duration;
 
@@ -24,6 +35,10 @@ use crate::{Script, Step};
 
 /// The duration of every step in the dry run. Only the order matters.
 const STEP_TIME: Duration = Duration::from_millis(1);
+
+/// The offset at which choices such as `any` begin among their candidates. Real rounds vary it to
+/// hit different nodes, but the dry run needs no variety.
+const FIRST_TURN: usize = 0;
 
 const MAY_BE_SKIPPED: &str =
     "this needs a fault that may be skipped; remove the --within of that one";
@@ -58,12 +73,15 @@ pub struct WrongStep {
 struct DryRun<'a> {
     steps: &'a [Step],
     node_count: Node,
+    /// True if every fault has `--at`. Their real times then show how they overlap, and are kept.
     has_only_timed_faults: bool,
     is_load_on: bool,
     names: RoundNames,
-    /// The last node that was assumed to lead, until the next action.
+    /// The node that is assumed to lead. Any fault, heal, start or command may change the leader,
+    /// and clears this.
     leader: Option<Node>,
     held: Vec<HeldPart<'a>>,
+    /// The nodes that the script lists as `down`, and that no `start` step has started yet.
     unstarted: Vec<Node>,
     outline: Outline,
 }
@@ -134,6 +152,7 @@ impl<'a> DryRun<'a> {
             Step::LoadOn => self.switch_load(true),
             Step::Contention(_) => self.require_load(),
             Step::Sleep(_) => Ok(()),
+            // `sleep 20% of old` and `hold 2s` measure their time by an earlier fault.
             Step::SleepShare(_, filter) => self.find_latest(position, filter).map(drop),
             Step::Hold(_) => self
                 .find_latest(position, &FaultFilter::default())
@@ -158,18 +177,20 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
+    /// Takes a step such as `old = leader`: chooses nodes, and binds the name to them.
     fn name(&mut self, position: usize, naming: &Naming) -> Result<(), String> {
         let nodes = self.names.candidates(naming, &self.away())?;
 
         let mut leader = None;
         if naming.choice.needs_leader() {
-            // Reuse the node that was assumed to lead. Only a choice of the leader needs that node
-            // to be among the candidates.
-            let known = self
+            // Keep the assumed leader, so that `leader` and a later `follower` differ. But if the
+            // step asks for the leader and its candidates lack that node, assume that one of them
+            // leads.
+            let chooses_leader = naming.choice == NodeChoice::Leader;
+            let assumed = self
                 .leader
-                .filter(|it| nodes.contains(it) || naming.choice != NodeChoice::Leader);
-            // Otherwise assume that one candidate leads. The dry run is always in turn 0.
-            leader = known.or_else(|| self.names.pick(nodes.clone(), 1, 0).pop());
+                .filter(|it| !chooses_leader || nodes.contains(it));
+            leader = assumed.or_else(|| self.names.pick(nodes.clone(), 1, FIRST_TURN).pop());
             self.leader = leader;
             // Any candidate identifies the service that must report its leader.
             self.outline.leaders.push((position, nodes[0]));
@@ -179,10 +200,13 @@ impl<'a> DryRun<'a> {
             }
         }
 
-        let nodes = if naming.or_any && naming.choice == NodeChoice::Follower && nodes.len() == 1 {
+        // `follower or any` with a single candidate takes that node. `choose` would find none if
+        // that node is assumed to lead, but in a real round it may not lead at all.
+        let is_follower_or_any = naming.or_any && naming.choice == NodeChoice::Follower;
+        let nodes = if is_follower_or_any && nodes.len() == 1 {
             nodes
         } else {
-            self.names.choose(naming.choice, nodes, leader, 0)
+            self.names.choose(naming.choice, nodes, leader, FIRST_TURN)
         };
         if nodes.is_empty() {
             return Err("no follower is left; heal some nodes, or add --nodes".to_owned());
@@ -192,7 +216,10 @@ impl<'a> DryRun<'a> {
 
     fn start_fault(&mut self, position: usize, step: &'a FaultStep) -> Result<(), String> {
         let mut fault = self.names.fault(step)?;
-        if fault.fault.claims_nodes() && step.at.is_none() {
+        let is_timed = step.at.is_some();
+        // A fault that needs its nodes to itself, such as a kill, needs them running. A partition
+        // does not.
+        if fault.fault.claims_nodes() && !is_timed {
             self.require_started(&planned_nodes(&fault, self.node_count))?;
         }
         // A `--quiet` fault begins with a last write by the clients.
@@ -200,16 +227,11 @@ impl<'a> DryRun<'a> {
             self.require_load()?;
         }
 
-        // A later step may free the nodes of a timed fault. Slow links or a wrong clock leave a node free.
-        let is_in_the_way = |(_, other): &&(usize, ScheduledFault)| {
-            let leaves_node_free = other.fault.treats_traffic() || other.fault == FaultKind::Clock;
-            // Only one upgrade may be in place at a time, even on different nodes.
-            let are_upgrades = [fault.fault, other.fault] == [FaultKind::Upgrade; 2];
-            step.at.is_none()
-                && !(leaves_node_free && fault.fault.info().takes_nodes_away)
-                && (are_upgrades || fault.conflicts_with(other, self.node_count))
-        };
-        if let Some((earlier, other)) = self.held_faults().find(is_in_the_way) {
+        // A fault would wait in vain for a held fault that is in its way, because the heal comes
+        // only in a later step. A timed fault waits in the background, so that step can still come.
+        let is_in_the_way =
+            |(_, held): &&(usize, ScheduledFault)| must_wait_for(&fault, held, self.node_count);
+        if !is_timed && let Some((earlier, other)) = self.held_faults().find(is_in_the_way) {
             let (kind, number) = (other.fault, earlier + 1);
             return Err(format!(
                 "the {kind} of step {number} is in the way; heal it first"
@@ -221,7 +243,7 @@ impl<'a> DryRun<'a> {
         if !self.has_only_timed_faults {
             fault.at = STEP_TIME * position as u32;
             fault.lasts = STEP_TIME;
-            if step.is_held() || step.at.is_some() {
+            if step.is_held() || is_timed {
                 fault.lasts *= self.steps.len() as u32;
             }
         }
@@ -277,7 +299,8 @@ impl<'a> DryRun<'a> {
         Ok(())
     }
 
-    /// Records what the nodes after `at` must provide: logs, a leader's report, or clients.
+    /// Records what the nodes of a wait, such as `old` in `await 3 requests at old`, must provide:
+    /// logs, a leader's report, or clients.
     fn add_awaited_nodes(&mut self, position: usize, wait: &Wait) -> Result<(), String> {
         let (needs, nodes) = match (wait.condition, wait.at.as_deref()) {
             (Condition::Log(_), at) => (
@@ -331,6 +354,8 @@ impl<'a> DryRun<'a> {
             latest.checked(self.node_count.into())?;
         }
         if wait.condition == Condition::Survivors {
+            // `await survivors` checks the contract's promise for one fault, so no other may
+            // interfere.
             let has_timed = self.steps[..position].iter().any(Step::is_timed);
             // This fails if any node has not been started yet.
             self.require_started(&self.unstarted)?;
@@ -358,10 +383,12 @@ impl<'a> DryRun<'a> {
         begun.ok_or_else(|| "expected its fault in an earlier step, without --at".to_owned())
     }
 
+    /// Counts the nodes that are away during a wait that the round cannot do without.
     fn note_needed_wait(&mut self) {
         self.outline.most_away_in_a_wait = self.outline.most_away_in_a_wait.max(self.away().len());
     }
 
+    /// Returns the nodes that are not started yet, or that the held faults keep away.
     fn away(&self) -> Vec<Node> {
         let mut topology = Topology::default();
         topology.down.extend(&self.unstarted);
@@ -377,8 +404,22 @@ impl<'a> DryRun<'a> {
     }
 }
 
-/// Returns the links that a partition will cut. A bridge or a ring is left out, because it cuts no
-/// node off.
+/// Returns whether `fault` cannot begin until `held` is healed.
+fn must_wait_for(fault: &ScheduledFault, held: &ScheduledFault, node_count: Node) -> bool {
+    // A node with slow links or a wrong clock can still be killed, paused or cut off.
+    let is_held_mild = held.fault.treats_traffic() || held.fault == FaultKind::Clock;
+    if is_held_mild && fault.fault.info().takes_nodes_away {
+        return false;
+    }
+
+    // Only one upgrade may be in place at a time, even on different nodes.
+    let are_upgrades = [fault.fault, held.fault] == [FaultKind::Upgrade; 2];
+    are_upgrades || fault.conflicts_with(held, node_count)
+}
+
+/// Returns the links that a partition will cut: those that it lists, or those between its targets
+/// and all other nodes. The shapes `bridge` and `majorities-ring` have no two sides. They cut no
+/// node off, so their links are left out.
 pub(crate) fn planned_cuts(fault: &ScheduledFault, node_count: Node) -> Vec<(Node, Node)> {
     let mut cuts = Vec::from_iter(
         fault

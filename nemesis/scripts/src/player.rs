@@ -1,4 +1,18 @@
-//! Plays one round of a script: takes its steps, and heals its faults.
+//! Plays one round of a script, the steps of a scenario: takes the steps, and then heals all
+//! faults.
+//!
+//! ```text
+//! old = leader             a naming: binds `old` to nodes for the rest of the round
+//! partition old            a held fault: it has no `--for`, and lasts until a `heal`
+//! await failover           a wait
+//! kill follower --for 0s   a role: `follower` is bound only for this step
+//! heal old
+//! ```
+//!
+//! A step does what it says, or it *misses*, and its round does not count as a test of the
+//! scenario. No other node replaces a target. A `Miss` says why a step missed. Its usual variant,
+//! `Miss::Goal`, holds any reason as text. The module `crate::absence` derives the unreachable
+//! nodes from processes and links.
 //!
 //! | module | holds |
 //! |---|---|
@@ -7,14 +21,9 @@
 //! | `operator` | `run`, `expect`, `maintenance` and `start` |
 //! | `stage` | the interface to a cluster that these modules need |
 //!
-//! Invariants:
-//!
-//! - This player injects all faults of a workload. Scenarios, timed schedules, soaks and users only
-//!   write scripts. The player sees the cluster through the trait `Stage`, so its tests need no
-//!   processes.
-//! - A step does what it says, or it *misses* and its round does not count. No other node replaces
-//!   a target, and the module `crate::absence` derives the unreachable nodes from processes and
-//!   links.
+//! This player injects all faults of a workload. Scenarios, timed schedules, soaks and users only
+//! write scripts. The player sees the cluster through the trait `Stage`, so its tests need no
+//! processes.
 
 mod faults;
 mod operator;
@@ -62,11 +71,15 @@ struct Round<'a, S: Stage> {
     order: &'a NodeOrder,
     names: RoundNames,
     faults: Vec<StartedFault<'a>>,
+    /// The faults that were skipped, as `--within` with `--optional` allows. A later `heal` may
+    /// still name them.
     skipped: Vec<HeldPart<'a>>,
+    /// The commands of `run --background` steps.
     background: Vec<BackgroundCommand>,
+    /// The nodes that the script lists as `down`, and that no `start` step has started yet.
     unstarted: Vec<Node>,
-    /// The last leader that a step found before the latest action. An *action* is a fault, a heal,
-    /// a start or a command.
+    /// The value of `leader` before the latest fault or command. `await failover` needs it to
+    /// recognise that another node leads.
     former_leader: Option<Node>,
     /// The last leader that a step has found so far.
     leader: Option<Node>,
@@ -76,8 +89,15 @@ struct Round<'a, S: Stage> {
     unmet: Option<UnmetExpectation>,
 }
 
-/// Plays one round. The round counts (`Ok`) if every wait was met, its commands succeeded, and its
-/// faults took effect.
+/// Plays one round. The result is the first of these that applies:
+///
+/// 1. An `expect` saw a wrong output, and everything else went as written. That is a violation,
+///    which the stage records. The round has done its job, so the result is `Ok`.
+/// 2. The run's time ended the round: `Miss::NoTime`.
+/// 3. A fault had no effect. This comes before other misses, because it explains why a later wait
+///    was not met.
+/// 4. A step missed, or a background command failed.
+/// 5. `Ok`: the round counts.
 pub async fn play(
     script: &Script,
     order: &NodeOrder,
@@ -97,22 +117,24 @@ pub async fn play(
         load_pause: None,
         unmet: None,
     };
-    let taken = round.take_steps().await;
-    let mut background = Ok(());
+    let steps_result = round.take_steps().await;
+    let mut background_result = Ok(());
     // After a failed `expect`, check the background commands before the heal can affect them.
     if round.unmet.is_some() {
-        background = round.end_background().await;
+        background_result = round.end_background().await;
     }
     round
         .stage
-        .note_end_of_steps(taken.is_ok() && round.unmet.is_none())
+        .note_end_of_steps(steps_result.is_ok() && round.unmet.is_none())
         .await;
     // However the steps ended, resume the load and heal every fault.
     round.load_pause = None;
 
-    let healed = round.heal_all().await;
-    // Stop the background commands, unless that was done above.
-    let result = taken.and(background).and(round.end_background().await);
+    let heal_result = round.heal_all().await;
+    // If the background commands were ended above, none is left, and this call does nothing.
+    background_result = background_result.and(round.end_background().await);
+    let result = steps_result.and(background_result);
+
     if let Some(unmet) = round.unmet.take()
         && result.is_ok()
         && round.require_effects().is_ok()
@@ -121,8 +143,7 @@ pub async fn play(
         return Ok(());
     }
 
-    // Prefer to report a fault without effect, which explains why a later wait was not met.
-    match result.and(healed) {
+    match result.and(heal_result) {
         Err(missed) if missed.miss == Miss::NoTime => Err(missed),
         result => round.require_effects().and(result),
     }
@@ -141,15 +162,16 @@ pub async fn await_leader(stage: &impl Stage, among: &[Node], limit: Duration) -
 }
 
 /// Runs a step, and gives it up when the time of the run is over.
-async fn before<T>(deadline: Option<Instant>, step: impl Future<Output = T>) -> Result<T, Miss> {
+async fn run_until<T>(deadline: Option<Instant>, step: impl Future<Output = T>) -> Result<T, Miss> {
     match deadline {
         Some(deadline) => timeout_at(deadline, step).await.or(Err(Miss::NoTime)),
         None => Ok(step.await),
     }
 }
 
-/// Returns whether a miss of this step may be a violation. Such a step gets its usual time, even
-/// past the run's deadline.
+/// Returns whether a miss of this step may be a violation. `await survivors`, `await failover` and
+/// `await service` test the contract's promise to serve without some nodes, unless `--within`
+/// replaces the promised time. Such a step gets its full time, even past the run's deadline.
 fn miss_may_be_violation(step: &Step) -> bool {
     let Step::Await(wait) = step else {
         return false;
@@ -160,8 +182,9 @@ fn miss_may_be_violation(step: &Step) -> bool {
 
 impl<'a, S: Stage> Round<'a, S> {
     async fn take_steps(&mut self) -> Result<(), MissedStep> {
-        // Consecutive timed faults (`--at`) are started as one group. A fault that is late is given
-        // up when the next one is due, so the nemesis must know them all.
+        // A *timed* fault starts in the background, at its `--at`. The nemesis gives a late one up
+        // when the next is due, so it must know them all. Consecutive timed faults therefore form
+        // one group. Every other step is a group by itself.
         let groups = self.steps.chunk_by(|a, b| a.is_timed() && b.is_timed());
 
         let mut position = 0;
@@ -175,11 +198,11 @@ impl<'a, S: Stage> Round<'a, S> {
             } else {
                 self.stage.deadline()
             };
-            let taken = before(deadline, self.take_with_roles(position, group)).await;
+            let taken = run_until(deadline, self.take_with_roles(position, group)).await;
             taken
                 .flatten()
                 .map_err(|miss| MissedStep { position, miss })?;
-            if self.is_decided() {
+            if self.has_found_problem() {
                 break;
             }
             position += group.len();
@@ -190,8 +213,9 @@ impl<'a, S: Stage> Round<'a, S> {
     /// Takes a step or a group of timed faults, with the roles that they mention bound only
     /// meanwhile.
     async fn take_with_roles(&mut self, position: usize, group: &'a [Step]) -> Result<(), Miss> {
-        // An action may cause a log line before it returns. Start watching now for the lines that
-        // the following `await log` steps expect.
+        // An *action* is a fault, a heal, a start or a command. A node may log its reaction before
+        // the action's step is over. So start watching now for the lines that the following `await
+        // log` steps expect.
         if position == 0 || group[0].is_action() {
             self.watch_logs_from(position + group.len() - 1);
         }
@@ -229,19 +253,22 @@ impl<'a, S: Stage> Round<'a, S> {
             Step::Start(step) => self.start_nodes(step).await?,
             Step::LoadOff => self.load_pause = Some(self.stage.pause_load().await?),
             Step::LoadOn => self.load_pause = None,
+            // `load contention 20ms` adds clients that race for the same keys.
             Step::Contention(gap) => self.stage.begin_contention(*gap),
             Step::Sleep(time) => sleep(*time).await,
+            // `sleep 20% of old` sleeps for a fifth of the time that the fault on `old` has lasted.
             Step::SleepShare(percent, filter) => {
                 let age = self.latest(filter).began.elapsed();
                 sleep(age * u32::from(*percent) / 100).await;
             }
+            // `hold 2s` sleeps until the latest fault has lasted 2 s.
             Step::Hold(age) => sleep_until(self.latest(&FaultFilter::default()).began + *age).await,
         }
         Ok(())
     }
 
-    /// Chooses nodes for a naming and binds them. Waits for candidates for up to the recovery
-    /// limit.
+    /// Chooses nodes for a naming and binds them. Waits for candidates for as long as the system
+    /// may take to recover.
     async fn name(&mut self, naming: &Naming) -> Result<(), Miss> {
         let limit = self.stage.recovery_limit();
         let deadline = Instant::now() + limit;
@@ -261,6 +288,7 @@ impl<'a, S: Stage> Round<'a, S> {
 
         nodes.sort_by_key(|node| self.order.nodes.iter().position(|it| it == node));
         let choice = match leader {
+            // `leader or any` and `follower or any` take any node while none leads.
             None if naming.or_any => NodeChoice::Any(1),
             _ => naming.choice,
         };
@@ -283,6 +311,7 @@ impl<'a, S: Stage> Round<'a, S> {
         }
     }
 
+    /// Asks once for the leader, on which a choice among these `nodes` depends.
     async fn find_leader_for(&self, naming: &Naming, nodes: &[Node]) -> Result<Node, &'static str> {
         // `follower except old` must still find the leader if that is `old`.
         let mut asked = nodes.to_vec();
@@ -308,8 +337,9 @@ impl<'a, S: Stage> Round<'a, S> {
         peers
     }
 
-    /// Returns whether the round has already found a problem, so that no further step should run.
-    fn is_decided(&self) -> bool {
+    /// Returns whether an `expect` has failed, or the run has found another problem. Further steps
+    /// could only hide it.
+    fn has_found_problem(&self) -> bool {
         self.unmet.is_some() || self.stage.is_broken()
     }
 

@@ -1,8 +1,9 @@
 //! The scripts of a run, and how often each is played. A *script* is the list of steps of a
 //! scenario, and a *playlist* is the list of a run's scripts.
 //!
-//! A *wait* is an `await` step. It is *met* if its condition holds in time. Otherwise the round
-//! *misses* it, and does not count.
+//! A round *counts* if each step did what it says. A step *misses* if it did not: an `await` has
+//! timed out, a command has failed, or a fault has had no effect. Such a round has not tested what
+//! the script is for, so it is usually repeated.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +14,7 @@ use tribunal_nemesis::{Damage, FaultKind, Node};
 use crate::Step;
 
 /// A script is given up after this number of rounds that did not count, plus two for each that did.
-/// A script that meets its waits in two rounds of three is given up in fewer than one of 100 runs.
+/// If two rounds of three count, that happens in fewer than one of 100 runs.
 const MISSES_MAX: u32 = 5;
 
 /// A named list of steps, and the rules for playing it.
@@ -21,14 +22,15 @@ const MISSES_MAX: u32 = 5;
 pub struct Script {
     /// The name of the script's scenario. It affects no behaviour.
     pub name: String,
+    /// The number of rounds that must count.
     pub rounds: u32,
-    /// True if a round that misses a wait is not repeated, and does not affect the verdict.
+    /// True if a round that does not count is not repeated, and does not affect the verdict.
     pub is_optional: bool,
     /// True if the clients send nothing after a round. Some job queues look for abandoned jobs only
     /// when a new job arrives, so a further request could hide the loss of the last jobs.
     pub is_quiet: bool,
-    /// True if a seed chose the script's nodes, so that a replay may hit the nodes with the same
-    /// roles instead.
+    /// True if a seed chose the script's nodes, and not a person who means exactly these. Elections
+    /// end differently in a replay, so it may then hit the nodes with the same roles instead.
     pub has_drawn_nodes: bool,
     /// True if each round is a separate run, on new nodes.
     pub is_fresh: bool,
@@ -99,21 +101,23 @@ impl Script {
     /// commands may have changed the nodes, so that an `expect` could fail in a second round
     /// without any bug. The caller then gives the script up.
     pub fn is_spoilt_by_miss(&self, position: usize) -> bool {
-        // A fault may turn out to have had no effect only after all steps were taken.
+        // A miss usually ends the round at its step. But a fault may turn out to have had no effect
+        // only after all steps were taken.
         let taken = match self.steps[position] {
             Step::Fault(_) => &self.steps[..],
             _ => &self.steps[..=position],
         };
-        let has_changed = taken
+        let may_have_changed_nodes = taken
             .iter()
             .any(|it| it.is_opaque() && !it.is_expectation());
-        // A fresh script gets new nodes, an optional one is not repeated after a miss, and one with
-        // several rounds is written to be repeated.
-        !self.is_fresh
-            && !self.is_optional
-            && self.rounds == 1
-            && has_changed
-            && self.steps.iter().any(Step::is_expectation)
+        let has_expectation = self.steps.iter().any(Step::is_expectation);
+
+        // A fresh script gets new nodes, and an optional one is not repeated after a miss.
+        let would_reuse_nodes = !self.is_fresh && !self.is_optional;
+        // A script with several rounds is written to be repeated.
+        let is_written_for_one_round = self.rounds == 1;
+
+        would_reuse_nodes && is_written_for_one_round && may_have_changed_nodes && has_expectation
     }
 
     /// Returns whether the script does damage that a node may keep without noticing.
@@ -122,8 +126,14 @@ impl Script {
         faults.any(|it| it.kind() == FaultKind::Damage && it.order.damage != Some(Damage::Wipe))
     }
 
-    /// Returns whether each round is a new try. It is not if an upgrade may have no way back, or if
-    /// the next round would wake up a queue that has lost its last jobs.
+    /// Returns whether every further round is another chance to hit the same bug, which `replay`
+    /// and `shrink` want to know. With new nodes, it always is. On the same nodes, it is not in
+    /// three cases:
+    ///
+    /// - The script `is_quiet`. The requests of the next round could make a queue find its lost
+    ///   jobs.
+    /// - The script has an upgrade, which may have no way back.
+    /// - The script's commands may leave changes.
     pub fn can_be_repeated(&self) -> bool {
         let mut faults = self.steps.iter().filter_map(Step::fault);
         let has_upgrade = faults.any(|it| it.kind() == FaultKind::Upgrade);
@@ -163,6 +173,7 @@ impl RoundCount {
         self.misses >= MISSES_MAX + 2 * self.counted
     }
 
+    /// Adds a round. `is_met` is true if none of its steps missed.
     pub fn add(&mut self, script: &Script, is_met: bool) {
         if is_met || script.is_optional {
             self.counted += 1;

@@ -1,5 +1,17 @@
-//! Turns a timed schedule of faults into scripts, and divides it into parts that become rounds. A
-//! *script* is the list of steps of a scenario.
+//! Turns a schedule, a list of faults with their times, into scripts. A *script* is the list of
+//! steps of a scenario.
+//!
+//! A run heals all faults and checks the system only between two rounds. So a schedule is divided
+//! into *parts*, and `script_of` makes the script of one round from each. There are three ways to
+//! divide it:
+//!
+//! | function | is for | a part ends |
+//! |---|---|---|
+//! | `split_at_gaps` | faults that must keep their written times | in a gap that is long enough for a recovery |
+//! | `split_at_heals` | a given schedule with `paced = true` | wherever no fault is in place |
+//! | `split_evenly` | other faults, such as random ones | at a heal, or after a few seconds |
+//!
+//! With the last two, each part waits until the system works again, whatever its written time.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -43,14 +55,14 @@ pub fn minority_down(last: &LastFault) -> Script {
     Script::drawn(MINORITY_DOWN, steps.into())
 }
 
-/// Divides a recorded schedule into the scripts that it was recorded from. Such a file has the key
-/// `paced`.
+/// Divides a schedule that an earlier run has recorded into the scripts that it was recorded from.
 pub fn split_at_heals(faults: &[ScheduledFault]) -> Vec<Range<usize>> {
     split(faults, |fault, part| part.end + STEP_GAP_MAX <= fault.at)
 }
 
-/// Divides a schedule wherever no fault is in place for `gap`. It stays whole if a fault may have
-/// to wait for its trigger point or its role.
+/// Divides a schedule wherever no fault is in place for `gap`. The schedule stays whole if any
+/// fault waits for an event, or has a target such as `leader` in place of a list of nodes. Such a
+/// fault may begin late, and reach into the gap.
 pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usize>> {
     let is_punctual = faults
         .iter()
@@ -60,17 +72,19 @@ pub fn split_at_gaps(faults: &[ScheduledFault], gap: Duration) -> Vec<Range<usiz
     })
 }
 
-/// Divides a schedule into short parts. If the load is the user's own tests, `suite_time` is the
+/// Divides a schedule into short parts. If the load is the user's own tests, `tests_time` is the
 /// time of one execution. Each part lasts at least that long, so that faults take a fair share of
 /// the run.
-pub fn split_evenly(faults: &[ScheduledFault], suite_time: Duration) -> Vec<Range<usize>> {
+pub fn split_evenly(faults: &[ScheduledFault], tests_time: Duration) -> Vec<Range<usize>> {
     split(faults, |fault, part| {
         let span = fault.at - part.start;
         // Do not cut before a disk fault: a power loss can be meant to meet a disk error.
         let is_long = span >= PART_TIME && !fault.fault.is_on_disks();
-        // Nor before a fault whose trigger point the previous fault brings about.
-        let is_aimed = fault.after.is_some_and(TriggerEvent::is_moment);
-        !is_aimed && span >= suite_time && (part.end <= fault.at || is_long)
+        // Never cut before a fault with a trigger point. The previous fault may bring that point
+        // about, for example with the file calls of a restart.
+        let has_trigger_point = fault.after.is_some_and(TriggerEvent::is_moment);
+        let are_all_healed = part.end <= fault.at;
+        !has_trigger_point && span >= tests_time && (are_all_healed || is_long)
     })
 }
 
@@ -97,17 +111,27 @@ fn split(
     parts
 }
 
-/// Replaces the nodes of a cluster by the roles that they had while `leader` led. Returns `None` if
-/// the script has roles already, or depends on its nodes, as damage and upgrades do.
+/// Replaces the nodes of a cluster by the roles that they had while `leader` led, for a replay in
+/// which another node may lead. If n3 led, `kill n1,n3` becomes:
+///
+/// ```text
+/// old = leader
+/// follower1 = any except old
+/// kill follower1,old
+/// ```
+///
+/// Returns `None` if the script has roles already, or depends on its nodes, as damage and upgrades
+/// do. Only the kinds of fault that the built-in scenarios need (`SCRIPTED_KINDS`) may change their
+/// nodes.
 pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Script> {
-    let can_move = |step: &Step| match step {
+    let can_change_nodes = |step: &Step| match step {
         Step::Fault(fault) => SCRIPTED_KINDS.contains(&fault.kind()) && fault.links.is_empty(),
         Step::Await(wait) => wait.at.is_none(),
         _ => false,
     };
     let is_mentioned = |node: &Node| script.steps.iter().any(|it| it.mentions(&node_name(*node)));
     let mut nodes = Vec::from_iter((1..=node_count).filter(is_mentioned));
-    if nodes.is_empty() || !script.steps.iter().all(can_move) {
+    if nodes.is_empty() || !script.steps.iter().all(can_change_nodes) {
         return None;
     }
     nodes.retain(|node| *node != leader);
@@ -136,6 +160,7 @@ pub fn with_roles(script: &Script, leader: Node, node_count: Node) -> Option<Scr
     Some(renamed)
 }
 
+/// Replaces the word `from` by `to` in the targets of all faults.
 pub fn rename_target(steps: &mut [Step], from: &str, to: &str) {
     for fault in steps.iter_mut().filter_map(Step::fault_mut) {
         let ends = [&mut fault.order.target, &mut fault.order.peer];

@@ -1,9 +1,23 @@
-//! Defines the `crash-at` fault, under which a node ends itself between two outputs. An *output* is
-//! a message to another node, a response to a client, or a *persist*: a durable write of a record.
+//! Defines the `crash-at` fault: its description for users, and the options that say where it
+//! crashes a node. The code that injects it is in `injection/crash_at.rs`.
+//!
+//! A `kill` comes at a random time, so it rarely hits a short gap, such as that between sending a
+//! vote and saving it. With `crash-at`, the harness asks a node to count its own outputs, and to
+//! exit right after a chosen one. An *output* is a message to another node, a response to a client,
+//! or a *persist*: a durable write of a record.
+//!
+//! A `CrashPlace` names that output by its kind (`after`) and its number (`ordinal`). For example,
+//! `send:vote#2` is the second vote that the node sends after the harness has asked it. The other
+//! kinds are `answer` for a response, `early-send` and `early-answer` for an output that leaves
+//! before an earlier persist is durable, and `persist` and `persist-asked` for a write that is
+//! durable or only requested.
 
 use super::*;
 use crate::vocabulary::{CrashAfter, CrashChoice};
 
+/// The fault's entry in the list of faults. Its texts tell users how the fault is installed, how
+/// the harness knows that it took effect, and how it is healed. `BASE` has the defaults of all
+/// faults.
 pub(super) const CRASH_AT: FaultDef = FaultDef {
     info: FaultInfo {
         strikes: FaultScope::Processes,
@@ -26,11 +40,13 @@ pub(super) const CRASH_AT: FaultDef = FaultDef {
     ..BASE
 };
 
+/// A schedule of faults holds the place in the option `crash`, which only this kind of fault has.
 impl KindOptions for CrashPlace {
     const NAMES: &[&str] = &["crash"];
 
-    fn read(written: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
-        if let Some(place) = &written.crash
+    /// Returns the place from an entry of a schedule. Fails if it is missing, or its ordinal is 0.
+    fn read(fault: &mut ScheduledFault, _nodes: usize) -> Result<Self, String> {
+        if let Some(place) = &fault.crash
             && place.ordinal > 0
         {
             return Ok(place.clone());
@@ -43,27 +59,37 @@ impl KindOptions for CrashPlace {
         ))
     }
 
+    /// Fills in the place when a random schedule is generated.
     fn draw(fault: &mut ScheduledFault, rng: &mut FaultRng, options: &ScheduleOptions) {
-        fault.crash = Some(draw_place(rng, options));
+        fault.crash = Some(random_place(rng, options));
     }
 }
 
-/// Chooses a random place for a crash. Prefers early places, which are more likely to be reached in
-/// time.
-fn draw_place(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
-    const ORDINALS_LOG: u64 = 6;
-    let all = CrashChoice::any();
+/// Chooses a random place for a crash. `options` has the user's flags:
+///
+/// - `--crash-after` lists the kinds of output to choose from, and may fix the ordinal of each.
+/// - `--crash-within` is the highest ordinal to choose.
+/// - `--crash-lag` is the time after the crash at which the fault's other targets are killed.
+fn random_place(rng: &mut FaultRng, options: &ScheduleOptions) -> CrashPlace {
+    /// The number of powers of two that can bound an ordinal: 1, 2, 4, 8, 16 and 32.
+    const POWERS_OF_TWO: u64 = 6;
+
+    let every_kind = CrashChoice::any();
     let choices = match options.crash_after.is_empty() {
-        true => &all,
+        true => &every_kind,
         false => &options.crash_after,
     };
-    let CrashChoice { output, ordinal } = rng.one_of(choices);
-    // The upper bound is a random power of two, which favours small ordinals.
-    let most = (1 << rng.below(ORDINALS_LOG)).min(options.crash_within.unwrap_or(u64::MAX));
-    let drawn = rng.between(1, most);
+    let choice = rng.one_of(choices);
+
+    // The harness waits only a limited time for the crash, and a node may not reach a high ordinal
+    // by then. So favour low ordinals: first choose an upper bound, and then an ordinal up to it.
+    let random_bound: u64 = 1 << rng.below(POWERS_OF_TWO);
+    let user_bound = options.crash_within.unwrap_or(u64::MAX);
+    let random_ordinal = rng.between(1, random_bound.min(user_bound));
+
     CrashPlace {
-        after: output,
-        ordinal: ordinal.unwrap_or(drawn),
+        after: choice.output,
+        ordinal: choice.ordinal.unwrap_or(random_ordinal),
         lag: options.crash_lag,
     }
 }

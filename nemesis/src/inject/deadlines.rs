@@ -1,4 +1,14 @@
 //! Time limits for installing and healing faults.
+//!
+//! A fault may have to wait before it can be installed, for example for a leader. It is still
+//! healed at its planned end, unless that would leave it less than half of its length. Take a fault
+//! that is planned from 2 s to 6 s, with the next one due at 10 s. Its latest start is 8 s:
+//!
+//! | installed at | healed at |
+//! |---|---|
+//! | 3 s | 6 s |
+//! | 5 s | 7 s |
+//! | 8 s | 10 s |
 
 use std::future::Future;
 use std::time::{Duration, Instant};
@@ -19,30 +29,32 @@ pub(crate) enum RetryUntil {
 pub(crate) struct FaultTiming {
     /// The time at which the fault ends if it does not have to wait.
     pub(crate) end: Instant,
-    /// The latest time to install the fault. A fault may have to wait, for example for a leader,
-    /// and can then still begin after its planned `end`.
-    pub(crate) last_call: Instant,
-    /// The duration of the fault if it is installed late.
-    pub(crate) in_place_for: Duration,
+    /// The latest time at which the fault can begin, and still get half of its length. This may be
+    /// before or after `end`.
+    pub(crate) latest_start: Instant,
+    /// Half of the planned length, which a late fault gets.
+    pub(crate) half_length: Duration,
 }
 
 impl FaultTiming {
-    /// Returns the deadline for installing the fault.
+    /// Returns the deadline for the requests that install the fault. The time until the planned end
+    /// belongs to this fault in any case, so retries may use all of it.
     pub(crate) fn deadline(&self) -> RetryUntil {
-        // A fault that is held until its release has the length `ENDLESS`, and so no useful `end`.
-        // `in_place_for` is half of a fault's length.
-        if 2 * self.in_place_for >= HeldFault::ENDLESS {
-            return RetryUntil::Install(self.last_call);
+        // A fault that lasts until a `heal` step or command has the length `ENDLESS`, and so no
+        // useful `end`.
+        let is_endless = 2 * self.half_length >= HeldFault::ENDLESS;
+        if is_endless {
+            return RetryUntil::Install(self.latest_start);
         }
-        RetryUntil::Install(self.last_call.max(self.end))
+        RetryUntil::Install(self.latest_start.max(self.end))
     }
 
-    /// Returns the end of the fault if it is installed now. The schedule chooses `last_call` at
-    /// least `in_place_for` before the next fault, so a late fault never gets in the way of that
+    /// Returns the end of the fault if it is installed now. The schedule chooses `latest_start` at
+    /// least `half_length` before the next fault, so a late fault never gets in the way of that
     /// one.
     pub(crate) fn heal_at(&self) -> Instant {
-        let late = self.last_call.min(Instant::now()) + self.in_place_for;
-        self.end.max(late)
+        let late_end = self.latest_start.min(Instant::now()) + self.half_length;
+        self.end.max(late_end)
     }
 }
 

@@ -1,11 +1,16 @@
-//! The steps that all faults take. `faults/injection/` has the rest of each fault.
+//! `Injection`: one fault in progress, with the steps that all faults take. The code for each kind
+//! of fault, in `faults/injection/`, calls these steps.
 //!
 //! ```text
 //!   claim its nodes ──> begin ── install ── evidence ──┐
-//!         |                                        its time
+//!         |                                   wait for its length
 //!         '-- no target: skipped with a reason         │
 //!                            end <── verify ── heal <──┘
 //! ```
+//!
+//! To *claim* nodes is to reserve them until the heal, so that no other fault hits them. On the
+//! way, the fault fills in its report: `say` adds evidence for people, `fact` adds evidence for
+//! programs, and `because` explains what did not go as planned.
 //!
 //! | module | holds |
 //! |---|---|
@@ -66,8 +71,8 @@ impl<'a> Injection<'a> {
             // Placeholders. The nemesis sets the real times when the fault is about to begin.
             timing: FaultTiming {
                 end: now,
-                last_call: now,
-                in_place_for: Duration::ZERO,
+                latest_start: now,
+                half_length: Duration::ZERO,
             },
             heal_at: now,
             moment: None,
@@ -171,7 +176,8 @@ impl<'a> Injection<'a> {
         self.report.targets = targets;
         self.report.times.began_ns = self.core.now_ns();
         self.heal_at = self.timing.heal_at();
-        // Tell a caller that waits for this fault that its installation has begun.
+        // A scenario or a user's test may be waiting until this fault is in place. Update the
+        // handle that it watches.
         held::note_begin();
         self.core.announce(&self.report, Edge::Begin);
     }
@@ -202,18 +208,20 @@ impl<'a> Injection<'a> {
         self.note_absence(Duration::from_nanos(now_ns - self.report.times.began_ns));
     }
 
-    /// Records how long this fault kept its single target away. A later fault that is triggered
-    /// during the node's return can then report that time.
+    /// Records how long this fault kept its single target down, paused or cut off. A later fault
+    /// may reach its trigger point while the node catches up. Its report then mentions the absence,
+    /// as in `after 20 s away`.
     fn note_absence(&self, lasted: Duration) {
-        // A fault with a trigger point may itself be the later fault. It must not replace the
-        // absence that led to the trigger point.
-        let is_aimed = self.plan.after.is_some_and(TriggerEvent::is_moment);
-        // A bridge, a ring or a list of links has no sides, and so does not cut the target off.
+        // A fault with a trigger point records nothing. It may be such a later fault, and would
+        // overwrite the absence that led to its trigger point.
+        let has_trigger_point = self.plan.after.is_some_and(TriggerEvent::is_moment);
+        // A partition cuts its target off only if it divides the nodes into two sides. A bridge, a
+        // ring or a list of links does not.
         if let [name] = &self.report.targets[..]
             && let Some(node) = parse_node(name)
             && self.report.fault.info().takes_nodes_away
             && self.report.shape.is_none_or(Shape::has_sides)
-            && !is_aimed
+            && !has_trigger_point
         {
             let ended = Instant::now();
             self.core

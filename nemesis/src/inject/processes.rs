@@ -1,7 +1,8 @@
 //! Ends, pauses and restarts nodes, for the faults in `faults/injection/`.
 //!
 //! A fault *claims* its nodes: it reserves them until its heal, so that no other fault on processes
-//! hits them.
+//! hits them. `Injection` is a fault in progress. Its methods `say`, `fact` and `because` add text,
+//! data and problems to the fault's report.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The time that a node gets to shut down before it is killed.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
-/// The time after the last error in which a node may still exit because of that error.
+/// The time after the heal of a fault such as `disk-error` in which a node may still exit, because
+/// of the last call that failed.
 const ENDS_WITHIN: Duration = Duration::from_millis(500);
 
 pub(crate) struct RestartInfo {
@@ -88,8 +90,8 @@ impl Injection<'_> {
                 self.await_heal().await;
             }
             healed = self.restart(nodes).await;
-            // Read that last write back in the background. The fault's task awaits `reads` at its
-            // end.
+            // Read that last write back in the background. The fault's task awaits
+            // `reads` at its end.
             self.reads.extend(read_back.map(tokio::spawn));
 
             // Release these nodes now, so that other faults need not wait for the rest of a rolling
@@ -99,7 +101,8 @@ impl Injection<'_> {
         Ok(healed)
     }
 
-    /// Sometimes starts maintenance on `nodes`, so that they are ended in the middle of it.
+    /// Sometimes starts one of the manifest's maintenance commands on `nodes`, such as a
+    /// compaction, so that they are ended in the middle of it. The seed decides.
     pub async fn begin_maintenance(&mut self, nodes: &[Node]) {
         // A fault that has waited for an event must follow it at once.
         if self.plan.after.is_some() {
@@ -153,16 +156,17 @@ impl Injection<'_> {
         }
     }
 
-    /// Keeps intercepted calls on hold. A call that the fault has waited for must not complete
-    /// before the signal arrives.
-    fn extend_holds(&self, nodes: &[Node]) {
+    /// Keeps nodes blocked at their trigger point until the coming signal has arrived. If that
+    /// point is a file call, the harness has intercepted the call. It would otherwise let the call
+    /// go on after a second, and a signal can take longer on a busy host.
+    fn keep_calls_blocked(&self, nodes: &[Node]) {
         let disks = nodes.iter().filter_map(|node| self.processes().disk(*node));
         disks.for_each(|disk| disk.expect_signal());
     }
 
     /// Kills nodes, and returns those that died.
     pub async fn kill(&mut self, nodes: &[Node]) -> Vec<Node> {
-        self.extend_holds(nodes);
+        self.keep_calls_blocked(nodes);
         let processes = self.processes();
         self.end_each("killed", nodes, |node| processes.kill(node))
             .await
@@ -170,7 +174,7 @@ impl Injection<'_> {
 
     /// Kills only the main process of each node, and returns the nodes that died.
     pub async fn kill_main(&mut self, nodes: &[Node]) -> Vec<Node> {
-        self.extend_holds(nodes);
+        self.keep_calls_blocked(nodes);
         let processes = self.processes();
         self.end_each("killed", nodes, |node| processes.kill_main(node))
             .await
@@ -228,6 +232,8 @@ impl Injection<'_> {
             let name = node_name(node);
             match result {
                 Ok((pid, effect)) => {
+                    // A remote node is controlled by commands in place of signals, and has no
+                    // process id here.
                     self.say(match self.processes().commanded(node) {
                         None => format!("{name} (pid {pid}) {effect}"),
                         Some(done) => format!("{name}: {done}"),
@@ -285,7 +291,7 @@ impl Injection<'_> {
 
     /// Pauses nodes, and returns the nodes that have stopped.
     pub async fn pause(&mut self, nodes: &[Node]) -> Vec<Node> {
-        self.extend_holds(nodes);
+        self.keep_calls_blocked(nodes);
         let processes = self.processes();
         let tries = nodes.iter().map(|it| self.core.timed(processes.pause(*it)));
         let results = join_all(tries).await;
@@ -322,7 +328,8 @@ impl Injection<'_> {
         resumed == nodes.len()
     }
 
-    /// Allows nodes to exit because of the fault. A node that exited just before is restarted too.
+    /// Allows nodes to exit because of a fault such as `disk-error` or `few-files`. A node that
+    /// exited just before is restarted too.
     pub fn may_end(&self, nodes: &[Node]) {
         for node in nodes {
             let _ = self.processes().may_end(*node);
@@ -330,8 +337,9 @@ impl Injection<'_> {
         }
     }
 
-    /// Restarts the nodes that exited because of the fault, and returns whether that succeeded.
-    /// Some nodes stay alive for a while without responding before they exit.
+    /// The counterpart of `may_end`, for the heal. Restarts the nodes that exited because of the
+    /// fault, and returns whether that succeeded. Some nodes stay alive for a while without
+    /// responding before they exit.
     pub async fn restart_ended(&mut self, nodes: &[Node]) -> bool {
         let processes = self.processes();
         let (core, id) = (self.core, self.report.id);
@@ -342,7 +350,9 @@ impl Injection<'_> {
             ended.is_none() && core.answers_again(id, *node, limit).await.is_ok()
         });
         let goes_on = join_all(goes_on).await;
+        // `answers_again` has marked this fault as only waiting for its nodes. That wait is over.
         core.lock().answering.remove(&id);
+
         let mut ended = Vec::new();
         for (node, goes_on) in nodes.iter().zip(goes_on) {
             let name = node_name(*node);
@@ -377,6 +387,8 @@ impl Injection<'_> {
 impl NemesisCore {
     /// Restarts a node once its dependencies are ready, and waits until the node is ready too.
     pub(crate) async fn restart_node(&self, node: Node) -> Result<RestartInfo, String> {
+        // The run sets this when a scenario has stopped halfway through commands that no heal can
+        // undo.
         if self.lock().keeps_nodes_down {
             return Err("it stays down, because its round was given up".to_owned());
         }
@@ -427,7 +439,8 @@ impl NemesisCore {
         ready.map_err(|why| format!("{why} after its restart"))
     }
 
-    /// Waits until a node responds. Time during other faults does not count.
+    /// Waits until a node responds after the heal of the fault `id`. The limit does not run while
+    /// other faults are active, since they may keep the node from responding.
     pub(crate) async fn answers_again(
         &self,
         id: u64,
@@ -435,22 +448,22 @@ impl NemesisCore {
         limit: Duration,
     ) -> Result<(), String> {
         let ask = || self.cluster.answers(node);
-        let is_excused = || self.has_other_faults(id);
+        let is_excused = || self.mark_waiting_and_check_others(id);
         self.poll_node(node, limit, ask, is_excused).await
     }
 
     /// Like [`NemesisCore::answers_again`], but waits until the node passes its readiness check.
     pub(crate) async fn await_reachable(&self, id: u64, node: Node) -> Result<(), String> {
         let ask = || self.cluster.ready(node);
-        let is_excused = || self.has_other_faults(id);
+        let is_excused = || self.mark_waiting_and_check_others(id);
         self.poll_node(node, self.limits.ready, ask, is_excused)
             .await
     }
 
-    /// Marks the fault `id` as waiting for its nodes, and returns whether another fault is still
-    /// active. Faults that only wait for their nodes do not count, because two of them would wait
-    /// for each other.
-    pub(crate) fn has_other_faults(&self, id: u64) -> bool {
+    /// Marks the fault `id` as only waiting for its nodes, in the set `answering`, and returns
+    /// whether another fault is still active. Faults that only wait for their nodes do not count,
+    /// because two of them would wait for each other.
+    pub(crate) fn mark_waiting_and_check_others(&self, id: u64) -> bool {
         let mut state = self.lock();
         state.answering.insert(id);
         !state.open.is_subset(&state.answering)

@@ -32,13 +32,13 @@ impl Nemesis {
 }
 
 impl NemesisCore {
-    /// Waits until the contract has room for a fault on `nodes`. Fails at `last_call`.
+    /// Waits until the contract has room for a fault on `nodes`. Fails at `latest_start`.
     pub(super) async fn admit(
         &self,
         id: u64,
         mut fault: ScheduledFault,
         nodes: &[Node],
-        last_call: Instant,
+        latest_start: Instant,
     ) -> Result<(), String> {
         // The role is resolved, so the contract can count the actual node.
         if matches!(fault.targets, Targets::Role(_) | Targets::LeaderOf(_)) {
@@ -51,7 +51,7 @@ impl NemesisCore {
                 return Ok(());
             };
             // Give up at the deadline, or if the fault is to be healed before it has begun.
-            if Instant::now() >= last_call || !self.until(Instant::now() + POLL_INTERVAL).await {
+            if Instant::now() >= latest_start || !self.until(Instant::now() + POLL_INTERVAL).await {
                 // Release any nodes that the fault has already claimed at its trigger point.
                 self.lock().release(id, nodes);
                 return Err(format!(

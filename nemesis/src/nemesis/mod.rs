@@ -1,24 +1,31 @@
-//! Runs a schedule: installs each fault when it is due, collects evidence that it took effect,
-//! heals it when its time is over, verifies the heal, and records all of this in the history.
+//! The nemesis. It installs each fault when it is due, collects evidence that it took effect, heals
+//! it when its time is over, verifies the heal, and records all of this in the history.
+//!
+//! Every fault is a separate task, so a slow heal does not delay other faults. The task takes these
+//! steps:
+//!
+//! 1. Wait until the fault is due.
+//! 2. Wait for its event, if it has one. If that is a trigger point at a file call, the node stays
+//!    blocked in the call until the fault is in place.
+//! 3. Find its nodes. A target such as `leader` may need a wait.
+//! 4. Wait until no other fault has *claimed* these nodes. Most faults claim theirs until their
+//!    heal, so that a kill cannot hit a leader while it is paused, for example.
+//! 5. Wait until the contract allows the fault next to those that are not over.
+//! 6. Install, observe and heal it. `faults::injection` has that code for each kind.
+//!
+//! A fault that is still waiting at its *latest start* is skipped. Every other wait has a limit
+//! too, and the report shows what was not observed in time.
 //!
 //! | module | holds |
 //! |---|---|
 //! | `admission` | keeps a fault back while the contract has no room for it |
-//! | `gate` | suspends all faults for a while |
+//! | `gate` | suspends all faults for a *quiet period*, which a user's test can ask for |
 //! | `held` | faults that last until their caller releases them |
-//! | `moment` | waits for a call on files, or a line of a log |
+//! | `moment` | waits for a trigger point, which the code calls a *moment* |
 //! | `roles` | finds the node with a role |
 //! | `start` | starts one fault, or those of a schedule |
 //! | `takeover` | lets a fault at its trigger point take a node that is still starting |
 //! | `trigger` | waits for the event of a fault |
-//!
-//! Every fault is a separate task, so a slow heal does not delay other faults. A fault on processes
-//! claims its nodes, so another fault cannot kill a leader while it is paused. Every wait has a
-//! limit, and the report shows what was not observed in time.
-//!
-//! The code calls a trigger point a *moment*. If that is a call on files, the call is *held* back
-//! until the fault is in place. A fault's *last call* is something else: the latest time at which
-//! it may still begin.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -58,7 +65,7 @@ pub(crate) use self::moment::Absence;
 struct LatestStart {
     usual: Instant,
     /// The later limit that applies if no other fault of the same kind has taken effect.
-    if_only: Instant,
+    extended: Instant,
 }
 
 /// The time between two checks of whether a node is free for another fault.
@@ -68,8 +75,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// even on a busy host.
 const LATE_MIN: Duration = Duration::from_millis(250);
 
-/// The time for requests to queue up behind a held call, while the clients send at full speed. A
-/// pause then hits many requests that are half done.
+/// The time for requests to queue up at a node that is blocked at its trigger point, while the
+/// clients send at full speed. A pause then hits many requests that are half done.
 const QUEUE_UP_TIME: Duration = Duration::from_millis(40);
 
 /// The reason for a fault that a closed [`FaultGate`] keeps from beginning.
@@ -141,27 +148,33 @@ pub(crate) struct NemesisState {
     reports: BTreeMap<u64, FaultReport>,
     /// The faults that have begun and not ended.
     pub open: BTreeSet<u64>,
-    /// The faults that are healed, and only wait for their nodes to respond again. Other faults do
-    /// not wait for these, because two of them would wait for each other.
+    /// The open faults that are healed, and only wait for their nodes to respond again. The time
+    /// limit of that wait does not run while another fault is open, since that fault may keep the
+    /// nodes from responding. The faults in this set are exempt, or two of them would extend each
+    /// other's wait forever.
     pub answering: BTreeSet<u64>,
-    /// The faults that are due, and for which the workload may be extended.
+    /// The faults that are due but may need long, and for which the workload may be extended. See
+    /// `awaits_effect`.
     pub requested: BTreeMap<u64, FaultKind>,
-    /// The fault on processes that has claimed each node.
+    /// The fault that has claimed each node.
     pub claims: BTreeMap<Node, (u64, FaultKind)>,
-    /// For each node, the earlier claims that wait behind the current claim, because a fault took
-    /// the node while it was starting.
+    /// For each node, the claims that were set aside. A fault at its trigger point may take a node
+    /// that another fault is still restarting. That other fault gets its claim back afterwards.
     interrupted: BTreeMap<Node, Vec<(u64, FaultKind)>>,
-    /// The faults that have claimed their nodes at a trigger point.
-    aimed: BTreeSet<u64>,
+    /// The faults that have claimed their nodes at a trigger point. Another fault that reaches the
+    /// same point then waits for its next occurrence.
+    claimed_at_trigger: BTreeSet<u64>,
     /// For each node, the latest period in which a fault kept it down, paused or cut off.
     pub absences: BTreeMap<Node, Absence>,
     /// The claimed nodes whose calls on files are failing. A power loss may take them over.
     pub failing_disks: BTreeSet<Node>,
-    /// The file call that each fault holds back at its trigger point.
-    held: BTreeMap<u64, HeldCall>,
+    /// The file call in which each fault keeps a node blocked. Dropping an entry lets the call go
+    /// on.
+    blocked_calls: BTreeMap<u64, HeldCall>,
     /// Nodes whose clocks a fault has changed.
     pub skewed: BTreeSet<Node>,
-    /// For a node without files, the node whose files are damaged instead.
+    /// For a target of the fault `damage` that had no file to damage, the node that was hit
+    /// instead. Later damage goes to that node again.
     pub substitutes: BTreeMap<Node, Node>,
     /// The nodes that a fault has ended or may end, and that are not ready again yet.
     pub killed: BTreeSet<Node>,
@@ -176,6 +189,7 @@ pub(crate) struct NemesisState {
     pub keeps_nodes_down: bool,
     /// See [`Nemesis::set_contract`].
     contract: Option<ContractRule>,
+    /// The faults that count against the contract.
     admitted: BTreeMap<u64, AdmittedFault>,
 }
 
@@ -247,6 +261,7 @@ impl Nemesis {
                 // A release cancels the fault only before it is due.
                 () = held::await_release(), if begin + fault.at > Instant::now() => false,
             };
+            // This is `None` during a quiet period.
             let pass = core.gate.enter();
 
             // `it` is the `Injection`: the fault in progress, with the report that it builds up.
@@ -371,7 +386,8 @@ impl NemesisCore {
         }
     }
 
-    /// Waits for the event and the targets of a fault that is due, and injects it.
+    /// Takes steps 2 to 6 for a fault that is due. `written` is the same fault as the schedule has
+    /// it, and its time counts from `begin`.
     async fn inject(
         &self,
         it: &mut Injection<'_>,
@@ -382,14 +398,14 @@ impl NemesisCore {
         let (id, kind) = (it.report.id, it.report.fault);
         let plan = it.plan.clone();
         let mut due = begin + plan.at;
-        let mut last_call = latest.usual;
+        let mut latest_start = latest.usual;
 
         // Wait for the trigger, if there is one. The fault's time then counts from the trigger.
         if let Some(event) = plan.after {
             // Speed the clients up, because some events, such as a snapshot, come only after many
             // writes.
             let hurry = self.cluster.hurry_clients();
-            self.await_event(it, event, last_call).await?;
+            self.await_event(it, event, latest_start).await?;
             if hurry.is_some() && kind == FaultKind::Pause {
                 self.until(Instant::now() + QUEUE_UP_TIME).await;
             }
@@ -401,39 +417,44 @@ impl NemesisCore {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::All | Targets::Rolling => self.cluster.nodes(),
             Targets::Role(role) => {
-                let node = self.await_role(*role, None, id, last_call).await?;
+                let node = self.await_role(*role, None, id, latest_start).await?;
                 it.fact(ROLE, role.name());
                 vec![node]
             }
             Targets::LeaderOf(service) => {
                 let among = nodes_named(service)?;
-                let node = self.await_role(Role::Leader, Some(&among), id, last_call);
+                let node = self.await_role(Role::Leader, Some(&among), id, latest_start);
                 let node = node.await?;
                 it.fact(ROLE, Role::Leader.name());
                 vec![node]
             }
             Targets::RollingOf(service) => nodes_named(service)?,
+            // The connections from one service to another, as in `app->db`.
             Targets::Edge(edge) => {
                 let (callers, callees) = edge.ends()?;
                 [callers, callees].concat()
             }
         };
 
-        // Wait until no other fault has claimed the nodes. An upgrade waits by its own rules.
+        // Wait until no other fault has claimed the nodes. An upgrade does that in its own code,
+        // because it also waits for the upgrades of other nodes.
         let is_blocked = kind.claims_nodes()
             && kind != FaultKind::Upgrade
-            && !self.are_free_by(&nodes, (id, kind), last_call).await;
+            && !self.are_free_by(&nodes, (id, kind), latest_start).await;
         if is_blocked && !self.lock().has_effect(kind) {
             // No fault of this kind has taken effect yet, so extend the workload and wait longer.
             self.lock().requested.insert(id, kind);
-            last_call = last_call.max(latest.if_only);
-            self.are_free_by(&nodes, (id, kind), last_call).await;
+            latest_start = latest_start.max(latest.extended);
+            // If the nodes are still claimed after this, the fault finds that out when it claims
+            // them.
+            self.are_free_by(&nodes, (id, kind), latest_start).await;
         }
-        // Time spent waiting for other nodes to start does not use up the fault's chance to begin.
+        // Do not hit a service while a node that depends on it is starting. That wait does not use
+        // up the fault's chance to begin.
         if self.await_starts(kind, &nodes).await {
-            last_call = last_call.max(Instant::now());
+            latest_start = latest_start.max(Instant::now());
         }
-        self.admit(id, written, &nodes, last_call).await?;
+        self.admit(id, written, &nodes, latest_start).await?;
         if self.gate.is_closed() {
             return Err(SKIPPED_AT_GATE.to_owned());
         }
@@ -444,11 +465,11 @@ impl NemesisCore {
         }
         self.report_moment(it, late);
         // A fault that begins late lasts at least half of its length. The schedule has left room
-        // for that after `last_call`.
+        // for that after `latest_start`.
         it.timing = FaultTiming {
             end: due + plan.lasts,
-            last_call,
-            in_place_for: plan.lasts / 2,
+            latest_start,
+            half_length: plan.lasts / 2,
         };
         // A request to the cluster, such as a change of members, may take long to have an effect.
         // Let the workload go on meanwhile.
@@ -473,12 +494,12 @@ impl NemesisCore {
     }
 
     /// Waits while another fault has claimed these nodes, which happens if a slow restart delays
-    /// its heal. Returns whether the nodes are free by `last_call`.
+    /// its heal. Returns whether the nodes are free by `latest_start`.
     async fn are_free_by(
         &self,
         nodes: &[Node],
         (id, fault): (u64, FaultKind),
-        last_call: Instant,
+        latest_start: Instant,
     ) -> bool {
         let are_free = || {
             let state = self.lock();
@@ -489,7 +510,7 @@ impl NemesisCore {
             })
         };
         while !are_free() {
-            let is_over = Instant::now() >= last_call;
+            let is_over = Instant::now() >= latest_start;
             if is_over || !self.until(Instant::now() + POLL_INTERVAL).await {
                 return false;
             }
@@ -497,35 +518,34 @@ impl NemesisCore {
         true
     }
 
-    /// Saves the current state of a report, and releases the call that was held back for the fault.
-    /// A fault saves its report once it is in place, so its trigger point need not be held any
+    /// Saves the current state of a report, and lets a node that is blocked at the fault's trigger
+    /// point go on. A fault saves its report once it is in place, so the node need not wait any
     /// longer.
     pub(crate) fn save_report(&self, report: &FaultReport) {
         let mut state = self.lock();
         state.reports.insert(report.id, report.clone());
-        // Drop the held call outside the lock, because that may wait for a task that is reading
-        // files.
-        let held = state.held.remove(&report.id);
+        // Drop the call outside the lock, because that may wait for a task that is reading files.
+        let blocked_call = state.blocked_calls.remove(&report.id);
         drop(state);
-        drop(held);
+        drop(blocked_call);
     }
 
     /// Saves a report, and sends the notice of the fault's beginning or end to the history.
     pub(crate) fn announce(&self, report: &FaultReport, edge: Edge) {
         let mut state = self.lock();
         state.reports.insert(report.id, report.clone());
-        let held = match edge {
+        let blocked_call = match edge {
             Edge::Begin => {
                 state.open.insert(report.id);
                 None
             }
             Edge::End => {
                 state.open.remove(&report.id);
-                state.held.remove(&report.id)
+                state.blocked_calls.remove(&report.id)
             }
         };
         drop(state);
-        drop(held);
+        drop(blocked_call);
         (self.sink)(Notice::new(report, edge, self.now_ns()));
     }
 
@@ -543,14 +563,18 @@ impl NemesisCore {
             let mut hit = self.cluster.nodes();
             hit.retain(|node| report.targets.contains(&node_name(*node)));
             let mut it = Injection::from_report(self, report);
-            let healed = injection::heal_again(&mut it, &hit).await;
-            // A fault without a second heal counts as healed if none of its nodes is still in
-            // trouble.
-            if healed.unwrap_or_else(|| !hit.iter().any(|node| trouble.contains_key(node))) {
+            let second_heal = injection::heal_again(&mut it, &hit).await;
+            let is_healed = match second_heal {
+                Some(has_succeeded) => has_succeeded,
+                // This kind has no second heal, so its nodes decide. Their problems are already in
+                // `left`.
+                None => hit.iter().all(|node| !trouble.contains_key(node)),
+            };
+            if is_healed {
                 it.because("healed only at the end, with everything else");
                 it.set_healed(true);
                 self.announce(&it.report, Edge::End);
-            } else if healed.is_some() {
+            } else if second_heal == Some(false) {
                 let FaultReport { id, fault, .. } = it.report;
                 let reason = it.report.reason.unwrap_or_default();
                 left.push(format!("fault {id} ({fault}): {reason}"));

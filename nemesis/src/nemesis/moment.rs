@@ -1,5 +1,9 @@
 //! Waits for the trigger point of a fault, which the code calls its *moment*: a call on files, or a
 //! line of a log.
+//!
+//! With `kill n1 --after write:3`, for example, the harness intercepts the system calls of n1. It
+//! counts the writes, and holds the third back, so that n1 is still blocked in it when the kill
+//! comes. A log line cannot be held back, so its fault only follows quickly.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,8 +16,9 @@ use crate::schedule::services::nodes_named;
 use crate::schedule::{FaultPlan, Targets, TriggerEvent};
 use crate::vocabulary::{FaultKind, LogPattern, Node, node_name};
 
-/// The longest gap between a node's absence and the start of the wait for which the absence still
-/// counts as the cause of the trigger point.
+/// A node that returns after a fault often reaches a trigger point because of that, for example
+/// when it fetches a snapshot. So the report mentions the absence, unless it ended more than this
+/// time before the wait began.
 const ABSENCE_LEAD: Duration = Duration::from_secs(1);
 
 /// A period in which a fault kept a node away.
@@ -30,7 +35,8 @@ pub(super) struct AimedFault<'a> {
     pub kind: FaultKind,
     pub event: TriggerEvent,
     pub plan: &'a FaultPlan,
-    /// The latest time at which the fault may still begin.
+    /// The deadline for the wait: the latest time at which the fault may still begin. This has
+    /// nothing to do with system calls.
     pub last_call: Instant,
 }
 
@@ -45,9 +51,11 @@ impl NemesisCore {
                 _ => self.await_call(&nodes, fault).await?,
             };
 
-            // A kill, shutdown, power loss or pause (`TAKING_KINDS`) claims its nodes right here,
-            // even from a fault that is still restarting them. That needs nodes that are known in
-            // advance.
+            // A fault *claims* its nodes, to keep other faults off them. Usually it waits until
+            // earlier claims have ended. But the trigger point may come while another fault is
+            // restarting the node, and would be long past after that wait. So a kill, shutdown,
+            // power loss or pause (`TAKING_KINDS`) takes the claim over right here. That needs
+            // nodes that are known in advance.
             let has_fixed_nodes = matches!(fault.plan.targets, Targets::Nodes(_) | Targets::All);
             if reached.is_none() || !has_fixed_nodes || !TAKING_KINDS.contains(&fault.kind) {
                 return Ok(reached);
@@ -58,7 +66,7 @@ impl NemesisCore {
 
             // Another fault took this trigger point. Release the call, and wait for the next
             // occurrence.
-            let held = self.lock().held.remove(&fault.id);
+            let held = self.lock().blocked_calls.remove(&fault.id);
             drop(held);
         }
     }
@@ -68,8 +76,11 @@ impl NemesisCore {
         Ok(match targets {
             Targets::Nodes(nodes) => nodes.clone(),
             Targets::LeaderOf(service) | Targets::RollingOf(service) => nodes_named(service)?,
-            // A fault on an edge watches the service that responds.
-            Targets::Edge(edge) => edge.ends()?.1,
+            // A fault on connections such as `app->db` watches the service that responds.
+            Targets::Edge(edge) => {
+                let (_callers, callees) = edge.ends()?;
+                callees
+            }
             Targets::All | Targets::Rolling | Targets::Role(_) => self.cluster.nodes(),
         })
     }
@@ -98,7 +109,7 @@ impl NemesisCore {
             return Err("the harness cannot intercept the syncs of nodes".to_owned());
         };
 
-        // With `since`, the fault counts its calls only after another call, the *precursor*, such
+        // With `--since`, the fault counts its calls only after another call, the *precursor*, such
         // as the creation of a snapshot. Hold the precursor back until the count has begun, so that
         // the very next call is not missed.
         let mut precursors = Vec::new();
@@ -110,6 +121,8 @@ impl NemesisCore {
             }
         }
 
+        // `at_call` is `Some` only for a write or a sync, which act on a file's data. A creation,
+        // rename or deletion acts on the names in a folder.
         let calls = match fault.event.at_call() {
             Some((call, _)) => AwaitedCalls::OnData(call_filter(fault.plan, call)),
             None => AwaitedCalls::OnNames(action, fault.plan.file.clone()),
@@ -120,7 +133,9 @@ impl NemesisCore {
         let Some(place) = self.await_any(&held, fault).await else {
             return Ok(None);
         };
-        self.lock().held.insert(fault.id, held.swap_remove(place));
+        self.lock()
+            .blocked_calls
+            .insert(fault.id, held.swap_remove(place));
         Ok(Some(nodes[place]))
     }
 
@@ -137,7 +152,7 @@ impl NemesisCore {
         &self,
         fault: AimedFault<'_>,
         node: Node,
-        since: Instant,
+        wait_began: Instant,
     ) -> String {
         let owner = match &fault.plan.targets {
             Targets::Nodes(nodes) if nodes == &[node] => "its".to_owned(),
@@ -156,7 +171,7 @@ impl NemesisCore {
         }
 
         let absence = self.lock().absences.get(&node).copied();
-        if let Some(absence) = absence.filter(|it| it.ended + ABSENCE_LEAD >= since) {
+        if let Some(absence) = absence.filter(|it| it.ended + ABSENCE_LEAD >= wait_began) {
             let seconds = absence.lasted.as_secs_f64();
             // Show a decimal only if the number rounds to less than 10.
             let decimals = usize::from(seconds < 9.95);

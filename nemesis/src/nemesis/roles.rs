@@ -23,20 +23,20 @@ pub(super) fn poll_pause(least: Duration, took: Duration) -> Duration {
 
 impl NemesisCore {
     /// Looks for a node with this role that no other fault has claimed, until the deadline
-    /// `last_call`. If several nodes qualify equally, the id `fault` selects one, so that faults
+    /// `latest_start`. If several nodes qualify equally, the id `fault` selects one, so that faults
     /// take turns among them. `among` restricts the search to the nodes of one service.
     pub(super) async fn await_role(
         &self,
         role: Role,
         among: Option<&[Node]>,
         fault: u64,
-        last_call: Instant,
+        latest_start: Instant,
     ) -> Result<Node, String> {
         let does = role.predicate();
         let is_taken = |node: &Node| self.lock().claims.contains_key(node);
         loop {
             let began = Instant::now();
-            let may_wait = began < last_call && !self.is_stopping();
+            let may_wait = began < latest_start && !self.is_stopping();
             let holder = async {
                 match among {
                     // The only role within a service is its leader, as in `db.leader`.

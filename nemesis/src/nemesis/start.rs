@@ -1,5 +1,10 @@
-//! The public ways to start faults. Each only chooses the fault's times, and leads to
-//! `spawn_fault`.
+//! The public ways to start faults: one at a time, or those of a schedule.
+//!
+//! A fault may have to wait: for its trigger point or another event (`after`), for a node with its
+//! role, or for the heal of another fault. So besides its planned time, each fault gets a
+//! `LatestStart`, after which it is skipped. That has a `usual` limit, and an `extended` one for a
+//! kind of fault that has had no effect in the run yet. The functions here only choose these times,
+//! and call `spawn_fault`.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -16,11 +21,9 @@ impl Nemesis {
     /// the ids of all earlier faults.
     pub fn begin(&self, fault: ScheduledFault, id: u64, wait: Duration) -> HeldFault {
         let now = Instant::now();
-        // `if_only` is normally a later deadline, for a kind of fault that has had no effect yet.
-        // Here `wait` sets both.
         let latest = LatestStart {
             usual: now + wait,
-            if_only: now + wait,
+            extended: now + wait,
         };
         // Move the origin instead of changing `at`, which seeds the fault's random choices and must
         // be the same in a replay.
@@ -42,11 +45,11 @@ impl Nemesis {
 
         let mut begun = Vec::new();
         for (id, fault) in part.clone().zip(&plan.faults[part]) {
-            // A fault may begin late, until its `last_call`. If no other fault of its kind has had
-            // an effect, it may wait until near the end of the window.
+            // A fault that begins late is shortened to half of its length. Usually that half must
+            // fit before the next fault. With the extended limit, it must only fit into the window.
             let latest = LatestStart {
-                usual: origin + plan.last_call(fault, window),
-                if_only: origin + window.end.saturating_sub(fault.lasts / 2),
+                usual: origin + plan.latest_start(fault, window),
+                extended: origin + window.end.saturating_sub(fault.lasts / 2),
             };
             begun.push(self.spawn_fault(id as u64, fault.clone(), origin, latest));
         }
@@ -67,8 +70,8 @@ impl Nemesis {
     pub fn hold(&self, mut fault: ScheduledFault, id: u64) -> HeldFault {
         fault.lasts = HeldFault::ENDLESS;
         if fault.fault == FaultKind::PowerLoss {
-            // Cut the power at once, and not at a sync. The caller sends its next request only when
-            // the fault is in place, so no sync might ever come.
+            // Sync 0 cuts the power at once. A test that asks for a fault usually sends the system
+            // no request until the fault is in place, so a real sync might never come.
             fault.sync = Some(0);
         }
         self.begin(fault, id, HeldFault::TARGET_TIMEOUT)
@@ -81,8 +84,8 @@ impl Nemesis {
     /// early.
     pub fn run<'a>(&'a self, schedule: &'a Schedule) -> BoxFuture<'a, ()> {
         let end = schedule.end();
-        // `quiet` is the limit for most faults, and `end` for requests to the cluster. Here both
-        // are the schedule's end.
+        // A window has one limit for faults such as `transfer`, which only ask the cluster for a
+        // change (`end`), and one for all others (`quiet`). Here both are the schedule's end.
         self.run_within(schedule, FaultWindow { quiet: end, end })
     }
 

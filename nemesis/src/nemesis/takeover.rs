@@ -1,9 +1,9 @@
-//! Lets a fault that has reached its trigger point (its *moment*) take over a node that is still
-//! starting.
+//! Lets a fault that has reached its trigger point take over a node that another fault is still
+//! restarting. That is how a node can be killed again in the middle of its recovery.
 //!
 //! ```text
-//!   first fault    kill ── restart ── waits until the node is ready ───────────── healed
-//!   aimed fault                 '── moment ── kill ── restart ── ready ── healed ──^
+//!   first fault    kill ── restart ── waits until the node is ready ──────────────────── healed
+//!   second fault                '── trigger point ── kill ── restart ── ready ── healed ──^
 //! ```
 //!
 //! A *claim* reserves a node for one fault. The second fault takes the claim, and the first gets it
@@ -23,15 +23,17 @@ pub(super) const TAKING_KINDS: [FaultKind; 4] = [
     FaultKind::Pause,
 ];
 
-/// The longest time that a fault waits at its trigger point for another fault's heal to end. This
-/// must be shorter than the time for which a call is held back.
+/// The longest time that a fault waits at its trigger point for another fault's heal to end. If
+/// that point is a file call, the harness keeps the node blocked in it for only a second
+/// (`HELD_MAX`), so this must be shorter.
 const HEAL_END_MAX: Duration = Duration::from_millis(500);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Takeover {
-    Claimed,
+    /// The fault may have its nodes.
+    Granted,
     /// Another fault had the same trigger point, and came first.
     Forestalled,
     /// The nodes are down, or under a fault that is still in place.
@@ -66,28 +68,31 @@ impl NemesisState {
                 None => {}
                 Some(_) if self.can_yield(*node, kind) => {}
                 // The other fault has also claimed the node at a trigger point.
-                Some((other, _)) if self.aimed.contains(other) => return Takeover::Forestalled,
+                Some((other, _)) if self.claimed_at_trigger.contains(other) => {
+                    return Takeover::Forestalled;
+                }
                 Some(_) => return Takeover::Blocked,
             }
         }
 
-        // Do not claim a node with a failing disk here. A power loss takes it from the disk error
-        // later, in `claim_if_running`.
+        // A power loss may also take a node from a disk error, even if the error has ended the
+        // node. `claim_if_running` moves that claim when the power loss begins, so nothing is left
+        // to do here.
         let has_failing_disk = nodes.iter().any(|it| self.failing_disks.contains(it));
         if has_failing_disk {
-            return Takeover::Claimed;
+            return Takeover::Granted;
         }
         if !are_running {
             return Takeover::Blocked;
         }
 
-        self.aimed.insert(id);
+        self.claimed_at_trigger.insert(id);
         for node in nodes {
             if let Some(earlier) = self.claims.insert(*node, (id, kind)) {
                 self.interrupted.entry(*node).or_default().push(earlier);
             }
         }
-        Takeover::Claimed
+        Takeover::Granted
     }
 
     /// Returns whether the fault that has claimed this node gives way to a fault of the kind `to`.

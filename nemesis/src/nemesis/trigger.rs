@@ -15,13 +15,13 @@ use crate::schedule::{AwaitedLeader, Targets, TriggerEvent};
 const COUNTER_POLL: Duration = Duration::from_millis(2);
 
 impl NemesisCore {
-    /// Waits for an event until the deadline `last_call`, and adds it to the fault's report.
+    /// Waits for an event until the deadline `latest_start`, and adds it to the fault's report.
     /// Returns an error if the event did not happen.
     pub(super) async fn await_event(
         &self,
         it: &mut Injection<'_>,
         event: TriggerEvent,
-        last_call: Instant,
+        latest_start: Instant,
     ) -> Result<(), String> {
         let (id, plan, began) = (it.report.id, it.plan.clone(), Instant::now());
         let of = plan.file.iter().map(|file| format!(" of {file}"));
@@ -42,14 +42,14 @@ impl NemesisCore {
                 kind: it.report.fault,
                 event,
                 plan: &plan,
-                last_call,
+                last_call: latest_start,
             };
             let Some(node) = self.await_moment(fault).await? else {
                 it.fact(MISSED_MOMENT, &*after);
                 return Err(in_vain);
             };
             it.moment = Some(self.describe_moment(fault, node, began));
-        } else if !self.poll_event(event, id, last_call).await {
+        } else if !self.poll_event(event, id, latest_start).await {
             return Err(in_vain);
         }
 
@@ -65,7 +65,7 @@ impl NemesisCore {
         }
     }
 
-    async fn poll_event(&self, event: TriggerEvent, id: u64, last_call: Instant) -> bool {
+    async fn poll_event(&self, event: TriggerEvent, id: u64, latest_start: Instant) -> bool {
         let mut before = None;
         loop {
             let began = Instant::now();
@@ -86,7 +86,7 @@ impl NemesisCore {
                 // Trigger points are awaited, not polled.
                 _ => return false,
             };
-            if happened || Instant::now() >= last_call {
+            if happened || Instant::now() >= latest_start {
                 return happened;
             }
             if !self.until(Instant::now() + again).await {

@@ -1,21 +1,41 @@
-//! Generates a random schedule from a seed.
+//! Generates the random faults of a run from a seed, before the run starts. In this module, to
+//! *draw* is to choose at random.
 //!
-//! A system consists of *places*: its services, and the edges between them. A single cluster is one
-//! place. Faults first get their times, by one of two rules:
+//! The options say which kinds of fault the user wants, and how long the workload lasts. The result
+//! is a `Schedule`: a list of faults, each with a start, a length and targets.
 //!
-//! - Each kind has a *timeline* at its own pace, from its own random stream, so adding a kind does
-//!   not change the times of the other kinds. Each fault goes to the free place that has had the
-//!   fewest faults.
-//! - The faults of services, and of a cluster that recovers slowly, take [`turns`] instead, unless
-//!   the user sets a pace.
+//! Each fault hits one *place*: a service, or the connections from one service to another. A system
+//! without services is a single place. Each pair of a kind and a place has a *generator*
+//! (`KindDraw`), such as "kills of the service `db`". The steps are:
 //!
-//! Then each fault gets its nodes and options ([`kind`]), so that it fits next to the others
-//! ([`placement`]).
+//! 1. Create the generators.
+//! 2. Choose the times. A *slot* is the start and the length of a fault that has no targets yet.
+//!    A generator gets its slots in one of two ways:
+//!    - Usually each kind has its own *timeline*, whatever the other kinds do, so faults may
+//!      overlap. Each timeline has its own random stream, so adding a kind does not move the other
+//!      kinds.
+//!    - Faults of services, and of a cluster that recovers slowly, take [`turns`] instead: one
+//!      fault follows another, with a rest in between. Timelines suit neither. A service can have
+//!      only one fault at a time, so many slots would collide, and a slow cluster would never get
+//!      to serve. They use timelines only if the user sets the interval or the length of faults.
 //!
-//! One fault of each kind is *sure*: it must be in the schedule. It names its nodes, because a role
-//! may be vacant during the run, and uses a role only if the options allow nothing else. No
-//! overlapping fault can take its nodes away. Sure faults are placed first. Other faults are placed
-//! by time, and left out if no node is free.
+//!    A timeline belongs to a kind, and not to a generator. If `db` and `app` can both be killed,
+//!    there is one timeline of kills, and step 3 chooses the place for each of its slots.
+//! 3. Give each slot its targets and options ([`kind`]), so that the fault fits next to those that
+//!    are already in the schedule ([`placement`]). A slot for which no node is free is dropped.
+//!
+//! For example, with two timelines:
+//!
+//! ```text
+//!            after step 2          after step 3
+//! kill       2-4 s, 7-9 s          n1 at 2-4 s, n3 at 7-9 s
+//! pause      3-5 s                 n2 at 3-5 s, since n1 is down
+//! ```
+//!
+//! Every requested kind must occur, so step 2 marks some slots as *sure*, normally one of each
+//! kind. Step 3 handles sure slots first, never drops them, and lets no overlapping fault take
+//! their nodes. A sure fault names its nodes if the options allow that. A target such as "the
+//! leader" would be less certain, because there may be no leader at that time.
 
 mod coverage;
 mod kind;
@@ -35,7 +55,8 @@ use super::options::{DrawError, FaultPace, ScheduleOptions};
 use crate::rng::{FaultRng, stream};
 use crate::vocabulary::{FaultKind, Node};
 
-/// Generates a schedule. The same seed and options give the same schedule.
+/// Generates a schedule for a system without services. The same seed and options give the same
+/// schedule.
 ///
 /// Every requested kind of fault occurs at least once, or the error says why not. All faults are
 /// healed before the *quiet time*, the last part of the workload, which has no faults.
@@ -43,78 +64,93 @@ pub fn draw(seed: u64, options: &ScheduleOptions) -> Result<Schedule, DrawError>
     generate(seed, options, &[Place::cluster(options)])
 }
 
-/// Generates the faults of all places. `common` has the kinds, the pace and the limit for all
-/// nodes.
+/// Generates the faults of all places. `common` has the options of the whole system, and each place
+/// also has options of its own.
+///
+/// A *rolling* fault hits all nodes one after the other. It occupies every node for a long time,
+/// and may leave no room for another kind. In that case, a second attempt avoids rolling faults.
 fn generate(seed: u64, common: &ScheduleOptions, places: &[Place]) -> Result<Schedule, DrawError> {
-    // First allow (`true`) rolling faults, which hit all nodes one after the other.
-    match fill_schedule(seed, common, prepare_kinds(seed, common, places, true)?) {
-        // Rolling faults need all nodes for long, so there may be room without them.
-        Err(DrawError::NoRoom { .. }) => {
-            fill_schedule(seed, common, prepare_kinds(seed, common, places, false)?)
-        }
-        drawn => drawn,
+    let attempt = |may_roll: bool| {
+        let generators = create_generators(seed, common, places, may_roll)?;
+        fill_schedule(seed, common, generators)
+    };
+    match attempt(true) {
+        Err(DrawError::NoRoom { .. }) => attempt(false),
+        result => result,
     }
 }
 
-/// Pairs each kind of fault with the places that it fits, sorted by kind. Fails if a kind fits no
-/// place.
-fn prepare_kinds<'a>(
+/// Step 1: creates a generator for each requested kind at each place that can have it. The result
+/// is sorted by kind. Fails if no place can have some kind.
+fn create_generators<'a>(
     seed: u64,
     common: &ScheduleOptions,
     places: &'a [Place],
     may_roll: bool,
 ) -> Result<Vec<KindDraw<'a>>, DrawError> {
-    let mut kinds = Vec::new();
+    let mut generators = Vec::new();
     for &fault in BTreeSet::from_iter(&common.faults) {
-        let mut obstacle = DrawError::NoPlace { fault };
+        let mut last_error = DrawError::NoPlace { fault };
         for place in places
             .iter()
-            .filter(|it| it.options.faults.contains(&fault))
+            .filter(|place| place.options.faults.contains(&fault))
         {
             match KindDraw::new(fault, seed, place, common, may_roll) {
-                Ok(kind) => kinds.push(kind),
+                Ok(generator) => generators.push(generator),
+                // The interval or the length does not fit the workload. All places share these, so
+                // no other place would do better.
                 Err(error @ DrawError::Pace { .. }) => return Err(error),
-                Err(error) => obstacle = error,
+                // This place cannot have the fault, for example because it has too few nodes.
+                Err(error) => last_error = error,
             }
         }
-        if kinds.iter().all(|kind| kind.fault != fault) {
-            return Err(obstacle);
+        if generators.iter().all(|generator| generator.fault != fault) {
+            return Err(last_error);
         }
     }
-    Ok(kinds)
+    Ok(generators)
 }
 
-/// Chooses the times of all faults, and then the targets of each.
+/// Steps 2 and 3: chooses the times of all faults, and then the targets of each.
 fn fill_schedule(
     seed: u64,
     common: &ScheduleOptions,
-    mut kinds: Vec<KindDraw>,
+    mut generators: Vec<KindDraw>,
 ) -> Result<Schedule, DrawError> {
     let mut rng = FaultRng(stream(seed, "nemesis/turns"));
-    // The guard is the time for which nodes recover after a fault. All places have the same, unless
-    // turns replace it.
-    let guard = kinds.first().map_or(0, |it| it.place.guard_ms());
-    let (mut slots, guard) = turns::draw(&kinds, &mut rng).unwrap_or((Vec::new(), guard));
-    slots.extend(draw_timelines(&mut kinds));
-    for (index, kind) in kinds.iter_mut().enumerate() {
-        let count = slots.iter().filter(|slot| slot.kind == index).count();
-        // Tell the kind how many faults it has for hitting every node.
-        kind.coverage.expect_faults(count);
+    // After a fault, its nodes stay reserved for a *guard* time, so that they can recover. All
+    // places have the same guard time. Turns bring their own, which must fit into the rests between
+    // them.
+    let usual_guard_ms = generators.first().map_or(0, |it| it.place.guard_ms());
+    let turns = turns::draw(&generators, &mut rng);
+    let (mut slots, guard_ms) = turns.unwrap_or((Vec::new(), usual_guard_ms));
+    slots.extend(draw_timelines(&mut generators));
+
+    // A generator tries to hit every node at least once, which its `coverage` tracks. It must know
+    // how many faults it has left: with fewer faults, each must hit more nodes.
+    for (index, generator) in generators.iter_mut().enumerate() {
+        let count = slots.iter().filter(|slot| slot.generator == index).count();
+        generator.coverage.expect_faults(count);
     }
 
-    // Place sure slots first. Then prefer slots with a fixed node, which have the fewest choices.
-    // Faults that cannot overlap pack best in order of time.
+    // Slots that come first get the first choice of nodes. The order is:
+    //
+    // 1. Sure slots before the others.
+    // 2. Slots with a fixed node before the others, because they have the fewest choices.
+    // 3. By time, because faults that cannot overlap pack best that way. Where faults may overlap,
+    //    the few sure slots need no such packing, and go only by rule 4.
+    // 4. By generator, and so by kind.
     slots.sort_by_key(|slot| {
-        let is_by_kind = slot.sure && kinds[slot.kind].place.allows_overlap();
-        let at = if is_by_kind { 0 } else { slot.at };
-        (!slot.sure, slot.node.is_none(), at, slot.kind)
+        let ignores_time = slot.sure && generators[slot.generator].place.allows_overlap();
+        let at = if ignores_time { 0 } else { slot.at };
+        (!slot.sure, slot.node.is_none(), at, slot.generator)
     });
-    let mut placed = Placement::new(guard);
+    let mut scheduled = Placement::new(guard_ms);
     for slot in slots {
-        place_slot(slot, &mut kinds, &mut placed, &mut rng)?;
+        place_slot(slot, &mut generators, &mut scheduled, &mut rng)?;
     }
 
-    let faults = placed.into_faults();
+    let faults = scheduled.into_faults();
     let is_missing = |kind: &&FaultKind| faults.iter().all(|it| it.fault != **kind);
     if let Some(&fault) = common.faults.iter().find(is_missing) {
         return Err(DrawError::NoRoom { fault });
@@ -122,33 +158,47 @@ fn fill_schedule(
     Ok(Schedule {
         seed,
         faults,
-        // The caller adds the last fault, which takes a minority away at the end.
+        // A schedule may end with a fault that takes a minority away after all other faults have
+        // healed. The caller adds that.
         last: None,
     })
 }
 
-/// Finds a place and targets for a slot, at its own time if possible. Fails only if a sure slot
-/// does not fit.
+/// Turns a slot into a fault with a place and targets, and adds it to `scheduled`. If the fault
+/// does not fit, the slot is dropped, which is an error only for a sure slot.
 fn place_slot<'a>(
     slot: TimeSlot,
-    kinds: &mut [KindDraw<'a>],
-    placed: &mut Placement<'a>,
+    generators: &mut [KindDraw<'a>],
+    scheduled: &mut Placement<'a>,
     rng: &mut FaultRng,
 ) -> Result<(), DrawError> {
-    let fault = kinds[slot.kind].fault;
-    let mut choices = vec![slot.kind];
-    // Other places may take this slot too. Prefer those with the fewest faults, and break ties at
-    // random.
-    if !kinds[slot.kind].takes_turns && slot.node.is_none() {
-        choices.extend((slot.kind + 1..kinds.len()).filter(|it| kinds[*it].fault == fault));
-        rng.shuffle(&mut choices);
-        choices.sort_by_key(|it| placed.counts_at(kinds[*it].place, fault));
+    let owner = slot.generator;
+    let fault = generators[owner].fault;
+
+    // A timeline serves all places of its kind, but its slots belong to the kind's first generator.
+    // So the later generators of that kind are candidates too. Prefer the places with the fewest
+    // faults so far, and break ties at random.
+    let mut candidates = vec![owner];
+    let may_change_place = !generators[owner].takes_turns && slot.node.is_none();
+    if may_change_place {
+        let later = owner + 1..generators.len();
+        candidates.extend(later.filter(|&index| generators[index].fault == fault));
+        rng.shuffle(&mut candidates);
+        candidates.sort_by_key(|&index| scheduled.counts_at(generators[index].place, fault));
     }
 
-    let is_placed = choices.iter().any(|it| kinds[*it].try_slot(slot, placed))
-        || choices.iter().any(|it| kinds[*it].find_room(slot, placed));
-    kinds[slot.kind].coverage.faults_left -= 1;
-    if slot.sure && !is_placed {
+    // First try every candidate at the slot's own time. Then `find_room` moves or shortens the
+    // fault, but only if it is sure, or is needed to hit every node.
+    let fits_on_time = candidates
+        .iter()
+        .any(|&index| generators[index].try_slot(slot, scheduled));
+    let fits = fits_on_time
+        || candidates
+            .iter()
+            .any(|&index| generators[index].find_room(slot, scheduled));
+
+    generators[owner].coverage.faults_left -= 1;
+    if slot.sure && !fits {
         return Err(DrawError::NoRoom { fault });
     }
     Ok(())
@@ -157,44 +207,51 @@ fn place_slot<'a>(
 /// The time of a fault that has no targets yet, in milliseconds.
 #[derive(Clone, Copy)]
 struct TimeSlot {
-    /// The index of the slot's [`KindDraw`].
-    kind: usize,
+    /// The index of the generator that owns the slot, in the list of all generators.
+    generator: usize,
     at: u64,
     lasts: u64,
+    /// True if the schedule must contain this fault.
     sure: bool,
-    /// The node that the fault must hit, if that is fixed.
+    /// The node that the fault must hit. Only the steps of an upgrade have one.
     node: Option<Node>,
 }
 
-/// Generates the times of the faults that take no turns. The first place of a kind generates them
-/// for all its places, but each place has its own upgrade.
-fn draw_timelines(kinds: &mut [KindDraw]) -> Vec<TimeSlot> {
+/// Generates the slots of all generators that take no turns.
+///
+/// A kind has one timeline for all its places, which its first generator draws. Upgrades are the
+/// exception: each place upgrades its own nodes, and so has its own timeline.
+fn draw_timelines(generators: &mut [KindDraw]) -> Vec<TimeSlot> {
     let mut slots = Vec::new();
-    let mut drawn = BTreeSet::new();
-    for (index, kind) in kinds
-        .iter_mut()
-        .enumerate()
-        .filter(|(_, it)| !it.takes_turns)
-    {
-        if kind.fault == FaultKind::Upgrade {
-            slots.extend(upgrades::timeline(index, kind));
-        } else if drawn.insert(kind.fault) {
-            slots.extend(draw_timeline(index, kind.pace, &mut kind.rng));
+    let mut kinds_with_timeline = BTreeSet::new();
+    for (index, generator) in generators.iter_mut().enumerate() {
+        if generator.takes_turns {
+            continue;
+        }
+        if generator.fault == FaultKind::Upgrade {
+            slots.extend(upgrades::timeline(index, generator));
+        } else if kinds_with_timeline.insert(generator.fault) {
+            slots.extend(draw_timeline(index, generator.pace, &mut generator.rng));
         }
     }
 
+    // A sure fault is a rolling one if possible, and then needs a slot that is long enough for all
+    // nodes. `lengthen` does nothing for a kind that cannot roll.
     for slot in slots.iter_mut().filter(|slot| slot.sure) {
-        // A sure fault first tries to roll through all nodes, which takes more time.
-        kinds[slot.kind].lengthen(slot);
+        generators[slot.generator].lengthen(slot);
     }
     slots
 }
 
-/// Generates the times of one kind of fault at its own pace, and makes one slot sure.
-fn draw_timeline(kind: usize, pace: FaultPace, rng: &mut FaultRng) -> Vec<TimeSlot> {
+/// Generates one timeline for the generator with the index `owner`, and makes a random slot sure.
+///
+/// The slots lie between `pace.start` and `pace.end`. On average, one begins every `pace.interval`
+/// and lasts for `pace.lasts`.
+fn draw_timeline(owner: usize, pace: FaultPace, rng: &mut FaultRng) -> Vec<TimeSlot> {
+    // The mean time from the end of a fault to the start of the next.
     let gap = pace.interval - pace.lasts;
     let slot = |at, lasts| TimeSlot {
-        kind,
+        generator: owner,
         at,
         lasts,
         sure: false,

@@ -25,7 +25,9 @@
 //! | `"rolling"` | every node, one after the other |
 //! | `"leader"`, `"coordinator"`, `"prepared"` | the node with that [`Role`] when the fault is installed |
 //!
-//! A system of several services has more targets, which `services.rs` lists.
+//! A system of several services has more targets, which `services.rs` lists. To parse their names,
+//! this module uses `declared_stack()`: the system's list of services, which the program sets once
+//! for the whole process.
 //!
 //! Next to `faults`, `"last": {"fault":"kill","targets":["n2"]}` is a [`LastFault`].
 //!
@@ -96,7 +98,8 @@ pub struct Schedule {
 /// The latest times for faults that have to wait, counted like the times of the schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FaultWindow {
-    /// The limit for faults on nodes and links, which is the start of the quiet time at the end.
+    /// The limit for faults on nodes and links. The rest of the workload is its *quiet time*, in
+    /// which the system can recover.
     pub quiet: Duration,
     /// The limit for the faults that only ask the cluster for a change, and so disturb little:
     /// `membership`, `transfer` and `compact`.
@@ -260,32 +263,36 @@ impl Schedule {
 
     /// Returns the time until which a fault may wait for a role, or for its request to take effect.
     ///
-    /// A fault that begins late is shortened to half of its length. It must be over when the next
-    /// fault that it would disturb begins, or at the end of the window. So the result is half a
-    /// length before that time.
+    /// A late fault must be over when the next fault that it would disturb begins, or at the end of
+    /// the window. So that it can wait longer, it may be shortened to half of its length. The
+    /// result is therefore half a length before that time. For a kill of 2 s before a pause at 6 s,
+    /// it is 5 s.
     #[cfg(unix)]
-    pub(crate) fn last_call(&self, fault: &ScheduledFault, window: FaultWindow) -> Duration {
+    pub(crate) fn latest_start(&self, fault: &ScheduledFault, window: FaultWindow) -> Duration {
         if fault.after.is_some() {
             // An event can come at any time, whatever else is due.
             return window.quiet.max(fault.end()) - fault.lasts;
         }
-        // True if the fault is a request to the cluster, such as a change of its members.
-        let is_asked_for = fault.fault.is_asked_for();
-        let FaultWindow { quiet, end } = window;
-        let end = if is_asked_for { end } else { quiet };
-        // A request only gets in the way of requests of its kind. All other faults get in each
-        // other's way.
-        let in_the_way = |other: &&ScheduledFault| match is_asked_for {
+
+        // A request to the cluster, such as a change of its members, only gets in the way of
+        // requests of its kind. All other faults get in each other's way.
+        let is_request = fault.fault.is_asked_for();
+        let window_end = if is_request { window.end } else { window.quiet };
+        let in_the_way = |other: &&ScheduledFault| match is_request {
             true => other.fault == fault.fault,
             false => !other.fault.is_asked_for(),
         };
-        // A fault of no length must not find itself.
+
+        // Skip the faults that begin before this one ends, since that overlap is planned. The
+        // second condition also skips this fault itself if its length is 0.
         let later = self
             .faults
             .partition_point(|other| other.at < fault.end() || other.at == fault.at);
         let next = self.faults[later..].iter().find(in_the_way);
-        let next = next.map(|other| other.at);
-        next.unwrap_or(end).min(end).max(fault.end()) - fault.lasts / 2
+        let next_start = next.map_or(window_end, |other| other.at);
+
+        let over_by = next_start.min(window_end).max(fault.end());
+        over_by - fault.lasts / 2
     }
 
     /// Returns the actions on files that faults wait for.
@@ -305,8 +312,12 @@ impl Schedule {
         self.faults.iter().find_map(ScheduledFault::waits_for_call)
     }
 
-    /// Returns the kind of calls at which nodes must stop and ask the harness, if any. Each kind
-    /// includes the earlier kinds.
+    /// Returns the file calls that the harness must intercept for this schedule, if any. Disk
+    /// faults and trigger points need a node to stop at such a system call, and *ask* the harness
+    /// whether it may go on.
+    ///
+    /// The result is a level: `Sync` intercepts only syncs, `Write` also writes, and `Read` all
+    /// three.
     #[cfg(unix)]
     pub fn asks(&self) -> Option<DiskCall> {
         self.calls_to_intercept(None)
@@ -334,7 +345,8 @@ impl Schedule {
             if is_spared && awaited.is_some() {
                 return Some(DiskCall::Sync);
             }
-            awaited.max(fault.fault.def().calls.map(|calls| calls(fault)))
+            let needed_by_kind = fault.fault.def().calls.map(|calls| calls(fault));
+            awaited.max(needed_by_kind)
         };
         let calls = self.faults.iter().filter_map(of_fault).max();
 
@@ -514,9 +526,9 @@ mod tests {
             {"at":"9s","for":"4s","fault":"membership","targets":["n2"]}
         ]}"#;
         let schedule = Schedule::parse(Path::new("s.json"), text, 3).unwrap();
-        let last_calls = |quiet: u64, end: u64| {
+        let latest_starts = |quiet: u64, end: u64| {
             let (quiet, end) = (Duration::from_secs(quiet), Duration::from_secs(end));
-            let of = |fault| schedule.last_call(fault, FaultWindow { quiet, end });
+            let of = |fault| schedule.latest_start(fault, FaultWindow { quiet, end });
             let all: Vec<f64> = schedule
                 .faults
                 .iter()
@@ -524,9 +536,9 @@ mod tests {
                 .collect();
             all
         };
-        assert_eq!(last_calls(15, 20), [8.0, 5.0, 19.5, 14.0, 18.0]);
+        assert_eq!(latest_starts(15, 20), [8.0, 5.0, 19.5, 14.0, 18.0]);
         // A fault always has at least its own planned time.
-        assert_eq!(last_calls(4, 4), [3.0, 3.0, 5.5, 7.0, 11.0]);
+        assert_eq!(latest_starts(4, 4), [3.0, 3.0, 5.5, 7.0, 11.0]);
     }
 
     #[test]

@@ -1,4 +1,11 @@
-//! The options for generating a schedule, and the pace of its faults.
+//! The options from which a random schedule of faults is generated.
+//!
+//! A workload begins and ends without faults. In between, faults come in one of two ways:
+//!
+//! - Usually each kind of fault has its own *pace*: a mean interval and a mean length. Different
+//!   kinds may then overlap.
+//! - A cluster that recovers slowly would never serve that way, so its faults come one after
+//!   another. A *turn* is then one fault, its recovery, and some normal service.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,15 +20,16 @@ use crate::rng::FaultRng;
 /// The minimum length of a fault. A shorter fault might end before it has an effect.
 pub const LASTS_MS_MIN: u64 = 200;
 
-/// The maximum time without faults: before the first fault, and after the last.
-const CALM_MS_MAX: (u64, u64) = (1_000, 5_000);
+/// The maximum time before the first fault may begin.
+const START_MS_MAX: u64 = 1_000;
 
-/// The minimum and maximum number of turns for each kind of fault, if there is time. A kind gets
-/// more turns if fewer do not hit all nodes.
-///
-/// In a cluster that recovers slowly, faults come one after another. A *turn* is one fault with its
-/// recovery, and a *round* here is one turn of each kind.
-const ROUNDS: (u64, u64) = (2, 3);
+/// The maximum default time without faults at the end of the workload.
+const QUIET_MS_MAX: u64 = 5_000;
+
+/// The limits on the number of turns for each kind of fault, if there is time. Within them, a kind
+/// gets as many as it needs to hit every node.
+const TURNS_MIN: u64 = 2;
+const TURNS_MAX: u64 = 3;
 
 /// The options for generating a schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,9 +45,11 @@ pub struct ScheduleOptions {
     /// The allowed targets for each kind of fault; any if not given. Partitions use
     /// [`ScheduleOptions::shapes`] instead.
     pub targets: BTreeMap<FaultKind, Vec<Target>>,
-    /// The allowed shapes of partitions; those of [`Shape::DEFAULT`] if empty.
+    /// The allowed shapes of partitions, which say how the nodes are divided; those of
+    /// [`Shape::DEFAULT`] if empty.
     pub shapes: Vec<Shape>,
-    /// The allowed cuts of partitions; `hold` and `reset` if empty.
+    /// The allowed cuts of partitions, which say what happens to the traffic on a cut link; `hold`
+    /// and `reset` if empty.
     pub cuts: Vec<Cut>,
     /// The outputs after which the `crash-at` fault can make a node exit; any if empty. An output
     /// is a message, a response or a write to the disk.
@@ -156,31 +166,31 @@ impl ScheduleOptions {
     }
 
     fn quiet_ms(&self) -> u64 {
-        let default = (self.duration.as_millis() as u64 / 7).min(CALM_MS_MAX.1);
+        let default = (self.duration.as_millis() as u64 / 7).min(QUIET_MS_MAX);
         self.quiet.map_or(default, |quiet| quiet.as_millis() as u64)
     }
 
     /// Returns the earliest start of a fault. The cluster first elects a leader and serves a
     /// little.
     fn start_ms(&self) -> u64 {
-        (self.duration.as_millis() as u64 / 10).min(CALM_MS_MAX.0)
+        (self.duration.as_millis() as u64 / 10).min(START_MS_MAX)
     }
 
     /// Returns the length of a workload in which every kind of fault has its turns, and the cluster
     /// recovers from each.
     pub fn time_for_turns(&self) -> Duration {
-        let calm = self.calm_ms();
-        let kinds = self.in_turns();
-        let rounds = kinds.iter().map(|kind| self.turns_of(*kind)).max();
-        let turns = rounds.unwrap_or(0) * kinds.len() as u64;
+        let fault_free = self.fault_free_ms();
+        let kinds = self.kinds_in_turns();
+        let turns_per_kind = kinds.iter().map(|kind| self.turns_of(*kind)).max();
+        let turns = turns_per_kind.unwrap_or(0) * kinds.len() as u64;
         // An upgrade restarts one node after the other, and the cluster must recover from each.
         let upgrades = usize::from(self.faults.contains(&FaultKind::Upgrade)) * self.nodes;
-        Duration::from_millis(calm + turns.max(upgrades as u64) * self.whole_turn_ms())
+        Duration::from_millis(fault_free + turns.max(upgrades as u64) * self.whole_turn_ms())
     }
 
     /// Returns the total time before the first fault and after the last fault, in a long workload.
-    pub(super) fn calm_ms(&self) -> u64 {
-        CALM_MS_MAX.0 + self.quiet_ms().max(CALM_MS_MAX.1)
+    pub(super) fn fault_free_ms(&self) -> u64 {
+        START_MS_MAX + self.quiet_ms().max(QUIET_MS_MAX)
     }
 
     /// Returns whether the user has set the interval or the length of any fault.
@@ -188,8 +198,12 @@ impl ScheduleOptions {
         self.interval.is_some() || self.lasts.is_some() || !self.paces.is_empty()
     }
 
+    /// Returns whether the user has set the length of this kind of fault.
     pub(crate) fn has_length(&self, fault: FaultKind) -> bool {
-        let own = self.paces.get(&fault).is_some_and(|pace| pace.1.is_some());
+        let own = self
+            .paces
+            .get(&fault)
+            .is_some_and(|(_, lasts)| lasts.is_some());
         own || self.lasts.is_some()
     }
 
@@ -197,9 +211,9 @@ impl ScheduleOptions {
     /// kind of fault.
     pub(super) fn has_turns(&self) -> bool {
         let room = (self.end().as_millis() as u64).saturating_sub(self.start_ms());
-        let each = room / self.in_turns().len().max(1) as u64;
-        // A fault is planned for a third of its turn, but a short one takes only about a sixth.
-        // That must still be at least `LASTS_MS_MIN`.
+        let each = room / self.kinds_in_turns().len().max(1) as u64;
+        // A fault takes a third of its turn on average. Lengths vary, so allow for half of that: a
+        // sixth of a turn must still be at least `LASTS_MS_MIN`.
         !self.has_pace() && self.whole_turn_ms().min(each) >= 6 * LASTS_MS_MIN
     }
 
@@ -208,7 +222,7 @@ impl ScheduleOptions {
         3 * self.recovery.as_millis() as u64
     }
 
-    fn in_turns(&self) -> BTreeSet<FaultKind> {
+    fn kinds_in_turns(&self) -> BTreeSet<FaultKind> {
         let kinds = self.faults.iter().copied();
         kinds.filter(|kind| kind.takes_turns()).collect()
     }
@@ -221,7 +235,7 @@ impl ScheduleOptions {
             false => self.budget.of(kind).min(self.nodes),
         };
         let turns = self.nodes.div_ceil(most.max(1)) as u64;
-        turns.clamp(ROUNDS.0, ROUNDS.1)
+        turns.clamp(TURNS_MIN, TURNS_MAX)
     }
 }
 
@@ -260,9 +274,10 @@ impl FaultPace {
             (None, Some(lasts)) => (default.max(2 * lasts), lasts),
             (None, None) => (default, (default / 2).min((end - start) / 2)),
         };
-        // Shorten the faults that change traffic on open links, such as `delay`, if there are many
-        // kinds on links. Those kinds also include partitions. They must not overlap, since they
-        // would hide each other.
+        // Faults on links must not overlap, since a partition would hide a delay, for example. With
+        // three or more kinds of them, time gets scarce. So shorten those that change the traffic
+        // on open links, until one fault of each kind would fill half of the window. Partitions
+        // keep their length.
         let on_links = options.faults.iter().filter(|kind| kind.is_on_links());
         let lasts = match on_links.count() as u64 {
             several @ 3.. if kind.treats_traffic() && given_lasts.is_none() => {

@@ -15,8 +15,9 @@ use crate::vocabulary::{Node, Role, ServiceEdge, Shape};
 
 /// Returns the nodes of a service, or the node with this name.
 pub(crate) fn nodes_named(name: &str) -> Result<Vec<Node>, String> {
-    // The stack is the list of the system's services. Its lasting nodes are those that keep
-    // running, unlike the jobs of the start.
+    // The stack is the list of the system's services, which the program declares for the whole
+    // process once it has loaded the system. Its lasting nodes are those that keep running, unlike
+    // a job that runs once at the start.
     match declared_stack() {
         Some(stack) => stack.lasting_nodes(name),
         None => Err(format!("there is no service `{name}`")),
@@ -54,9 +55,10 @@ impl ServiceEdge {
 }
 
 impl ScheduledFault {
-    /// Returns this fault as one service sees it, whose nodes then count from 1. `None` if the
-    /// fault does not touch the service. A fault on an edge counts as a fault on the end that
-    /// responds.
+    /// Returns the part of this fault that hits one service, so that it can be checked against that
+    /// service's contract. The service's nodes then count from 1. Returns `None` if the fault does
+    /// not touch the service. A fault on connections such as `app->db` counts as a fault on the end
+    /// that responds.
     pub fn within(&self, service: &StackService) -> Option<ScheduledFault> {
         // A service without a name of its own is the whole system.
         if service.own_name().is_none() {
@@ -71,15 +73,19 @@ impl ScheduledFault {
         let targets = match &self.targets {
             Targets::All | Targets::Rolling | Targets::Role(_) => self.targets.clone(),
             Targets::Nodes(nodes) => own(nodes)?,
-            Targets::Edge(edge) => own(&edge.ends().ok()?.1)?,
+            Targets::Edge(edge) => {
+                let (_callers, callees) = edge.ends().ok()?;
+                own(&callees)?
+            }
             Targets::LeaderOf(name) if *name == service.name => Targets::Role(Role::Leader),
             Targets::RollingOf(name) if *name == service.name => Targets::Rolling,
             Targets::LeaderOf(_) | Targets::RollingOf(_) => return None,
         };
 
-        // Drop the shape, because the named side is cut off from all other services, even if it has
-        // most nodes of this service. Only a bridge keeps its shape, because its target is not the
-        // node that is cut off.
+        // A partition's shape says how it divides a cluster, and only the smaller side counts as
+        // cut off. Among services, the targets are cut off from all other services, even if they
+        // are most nodes of this one. So drop the shape, and all targets count. A bridge keeps its
+        // shape, because its target is the one node that keeps all its links.
         let shape = self.shape.filter(|shape| *shape == Shape::Bridge);
         Some(ScheduledFault {
             targets,

@@ -1,8 +1,17 @@
-//! Lets a container with the user's own id write to the user's files, without root.
+//! Lets a container that runs with the user's own id write to its bind mounts, without root.
 //!
-//! The user's files belong to root in the user namespace. The originals must not change, so only a
-//! copy can get another owner. Folders are therefore copied into the overlay's upper layer with the
-//! user's id, and the container may override the permissions of the files in them.
+//! A Compose file may say `user: 1000` or `PUID=1000`, so that the container owns the mounted
+//! project. But our containers run in a user namespace in which the user is root. The project
+//! therefore appears to belong to root, and the id 1000 cannot write to it.
+//!
+//! A `chown` of the project would change the user's real files. But a container never mounts those
+//! directly. A mounted file is a copy. A mounted folder is the lower layer of an overlay, whose
+//! upper layer receives all changes. So before the container starts:
+//!
+//! 1. `hand_over` gives these copies and upper layers to the user's id. It also recreates the
+//!    project's folders in the upper layer, with that owner.
+//! 2. The files in those folders still belong to root, so `capabilities` lets the container
+//!    override their permissions.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -39,8 +48,8 @@ pub fn hand_over(launch: &Launch) -> io::Result<()> {
     };
 
     for storage in writable_binds(launch) {
-        if let Some(place) = storage.place() {
-            replace_root(place, id)?;
+        if let Some(copy_or_upper_layer) = storage.place() {
+            chown_if_owned_by_root(copy_or_upper_layer, id)?;
         }
         if let Storage::Overlay { lower, upper, .. } = storage {
             copy_folders(lower, upper, id)?;
@@ -77,12 +86,13 @@ fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
             fs::create_dir(&copy)?;
             copy_owner_and_mode(&original, &copy)?;
         }
-        // Skip the folder of the runs. The upper layer has a device file in its place, which is how
-        // an overlay marks a name as deleted.
+        // The project may contain the folder in which Tribunal keeps its runs. `hide_runs` has
+        // hidden that folder from the container with a whiteout, which is a device file in the
+        // upper layer. Skip it.
         if !copy.is_dir() {
             continue;
         }
-        replace_root(&copy, id)?;
+        chown_if_owned_by_root(&copy, id)?;
 
         let entries = fs::read_dir(original).into_iter().flatten().flatten();
         let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
@@ -91,8 +101,7 @@ fn copy_folders(lower: &Path, upper: &Path, id: u32) -> io::Result<()> {
     Ok(())
 }
 
-/// Gives a path to `id` if root owns it.
-fn replace_root(path: &Path, id: u32) -> io::Result<()> {
+fn chown_if_owned_by_root(path: &Path, id: u32) -> io::Result<()> {
     if path.metadata()?.uid() != 0 {
         return Ok(());
     }

@@ -1,4 +1,9 @@
-//! Runs a test on the host with the containers' version of each bind mount in place of its source.
+//! Runs a user's test on the host so that it sees the bind mounts as the containers do.
+//!
+//! Containers never change the user's folders. If a service mounts `./uploads`, its writes go to an
+//! overlay or a copy in the folder of the run. A test that looks for a new file in `./uploads`
+//! would not find it there. So the containers' version is mounted over `./uploads` before the test
+//! starts.
 //!
 //! The test gets its own mount namespace for that. The harness, which may keep its runs in the same
 //! project, still sees the real files.
@@ -19,8 +24,8 @@ use crate::layout::HostView;
 
 const NONE: Option<&str> = None;
 
-/// Replaces this process with `program`, inside the view. Returns only if that fails, with the
-/// reason.
+/// Replaces this process with `program`, which sees the containers' files. `run` is the folder of
+/// the run. Returns only if that fails, with the reason.
 pub fn execute(run: &Path, program: &str, arguments: &[&str]) -> String {
     if let Err(error) = enter(run) {
         return format!("cannot show the bind mounts to the test: {error}");
@@ -32,36 +37,36 @@ pub fn execute(run: &Path, program: &str, arguments: &[&str]) -> String {
     )
 }
 
-/// Enters a new mount namespace, and mounts the containers' files over their sources.
+/// Enters a new mount namespace, and mounts the containers' files over the user's paths.
 fn enter(run: &Path) -> io::Result<()> {
     let view: HostView = serde_json::from_slice(&fs::read(HostView::file(run))?)?;
     let working_folder = env::current_dir()?;
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(NONE, "/", NONE, MsFlags::MS_REC | MsFlags::MS_SLAVE, NONE)?;
 
-    // A *place* has the containers' version of a source, and is mounted over that source. Open all
-    // places first, because the first mount may cover the run's folder, which holds them. A power
-    // loss may have removed one.
-    let mut places = Vec::new();
-    for (source, place) in &view.sources {
-        places.extend(File::open(place).map(|place| (source.as_path(), place)));
+    // Open everything that will be mounted first. The containers' versions lie in the run's folder,
+    // which the first mount may cover. Skip a version that cannot be opened, since a power loss may
+    // have removed it.
+    let mut mounts = Vec::new();
+    for (users_path, containers_version) in &view.sources {
+        mounts.extend(File::open(containers_version).map(|source| (users_path.as_path(), source)));
     }
     // Mount the real folder of the run last, so that the test can reach it even if an earlier mount
     // covers it.
-    places.push((run, File::open(run)?));
+    mounts.push((run, File::open(run)?));
 
     let mut covered: Vec<&Path> = Vec::new();
-    for (target, place) in &places {
+    for (target, source) in &mounts {
         // Create a missing target only below an earlier mount, so that the user's own folders stay
         // unchanged.
         if !target.exists()
-            && place.metadata()?.is_dir()
+            && source.metadata()?.is_dir()
             && covered.iter().any(|it| target.starts_with(it))
         {
             fs::create_dir_all(target).map_err(|error| with_path(target, &error))?;
         }
         if target.exists() {
-            bind(place, target)?;
+            bind(source, target)?;
             covered.push(target);
         }
     }
@@ -81,8 +86,9 @@ fn enter(run: &Path) -> io::Result<()> {
     env::set_current_dir(working_folder)
 }
 
-fn bind(place: &File, target: &Path) -> io::Result<()> {
-    let source = format!("/proc/self/fd/{}", place.as_raw_fd());
-    let bound = mount(Some(&*source), target, NONE, MsFlags::MS_BIND, NONE);
+/// Mounts an open file or folder over `target`.
+fn bind(source: &File, target: &Path) -> io::Result<()> {
+    let source_path = format!("/proc/self/fd/{}", source.as_raw_fd());
+    let bound = mount(Some(&*source_path), target, NONE, MsFlags::MS_BIND, NONE);
     bound.map_err(|error| with_path(target, &error.into()))
 }

@@ -1,5 +1,14 @@
-//! The harness's files and variables in a container: its libraries for clock and disk faults, and
-//! the folders for Antithesis's SDKs. `RUN/x` is `/.tribunal/run/x` there.
+//! Passes the harness's files and variables on to a container.
+//!
+//! The harness gives each node some environment variables that name files in the folder of the run:
+//!
+//! - `LD_PRELOAD` and `TRIBUNAL_CLOCK`, for the libraries that clock and disk faults need.
+//! - The variables of the SDKs of Antithesis, a testing service whose set-ups Tribunal can run.
+//!   They tell a program where to write its assertions.
+//!
+//! For a container, these variables reach only its *launcher*, the process that starts it. This
+//! code runs in the launcher. It mounts the files into the container, and rewrites the variables:
+//! the file `x` in the folder of the run becomes `/.tribunal/run/x`.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -29,6 +38,10 @@ const CLOCK: &str = "TRIBUNAL_CLOCK";
 /// files.
 const OPEN_FOLDER: u32 = 0o1777;
 
+// The values for the parameter `is_read_only` of a mount.
+const READ_ONLY: bool = true;
+const WRITABLE: bool = false;
+
 #[derive(Default)]
 pub struct HarnessFiles {
     pub mounts: Vec<Json>,
@@ -36,31 +49,32 @@ pub struct HarnessFiles {
 }
 
 impl HarnessFiles {
-    /// Returns the mounts and variables that pass on to the container what the harness gave to the
-    /// *launcher*, the process that starts the container. `bundle` is the folder that the container
-    /// runtime gets.
+    /// Returns the mounts and variables for the container, from this process's own environment.
+    /// `bundle` is the folder that the container runtime gets.
     pub fn share(launch: &Launch, bundle: &Path) -> io::Result<HarnessFiles> {
         let own = below(bundle, Path::new(FOLDER));
         fs::create_dir_all(&own)?;
         let mut files = HarnessFiles {
-            // With `false`, here and below, a mount is writable.
-            mounts: vec![bind(&own, Path::new(FOLDER), false)],
+            mounts: vec![bind(&own, Path::new(FOLDER), WRITABLE)],
             environment: translate(launch, sdk_variables())?,
         };
 
+        // Mount the folder for the node's assertions, and that of the program `stop-faults`. A test
+        // calls that program to ask for a period without faults.
         let stop_faults = antithesis::stop_faults_program(&launch.run);
         let mut folders = vec![antithesis::output_folder(&launch.run, &launch.node.name)];
         folders.extend(stop_faults.parent().map(Path::to_owned));
         for folder in folders.iter().filter(|folder| folder.is_dir()) {
-            files.add_mount(launch, folder, false);
+            files.add_mount(launch, folder, WRITABLE);
         }
-        // An image with Antithesis's test templates has tests that run in the container, and write
-        // their output to this folder.
+        // An image may bring its own tests, in folders that Antithesis calls templates. These tests
+        // run in the container, and write their output to `TESTS`.
         if launch.service.image.templates().is_some() {
             fs::create_dir_all(launch.run.join(TESTS))?;
-            files.add_mount(launch, &launch.run.join(TESTS), false);
+            files.add_mount(launch, &launch.run.join(TESTS), WRITABLE);
         }
 
+        // `stop-faults` puts its requests here, and any user of the container may call it.
         let requests = antithesis::stop_faults_requests(&launch.run);
         if requests.is_dir() {
             set_mode(&requests, OPEN_FOLDER)?;
@@ -71,8 +85,8 @@ impl HarnessFiles {
         Ok(files)
     }
 
-    /// Preloads the harness's libraries, if the image can load them. Any other library would keep
-    /// every program in the image from starting.
+    /// Preloads those of the harness's libraries that the image can load. A library that needs a
+    /// newer glibc, for example, would keep every program in the image from starting.
     fn add_libraries(&mut self, launch: &Launch) -> io::Result<()> {
         let given = env::var(PRELOAD).unwrap_or_default();
         let mut libraries = Vec::new();
@@ -81,27 +95,23 @@ impl HarnessFiles {
             .map(Path::new)
             .filter(|it| it.starts_with(&launch.run))
         {
-            if launch
-                .service
-                .image
-                .why_no_preload(&fs::read(library)?)
-                .is_none()
-            {
+            let obstacle = launch.service.image.why_no_preload(&fs::read(library)?);
+            if obstacle.is_none() {
                 set_mode(library, 0o644)?;
-                libraries.push(self.add_mount(launch, library, true));
+                libraries.push(self.add_mount(launch, library, READ_ONLY));
             }
         }
         if libraries.is_empty() {
             return Ok(());
         }
 
-        let own = &launch.service.process.environment;
-        libraries.extend(own.get(PRELOAD).cloned());
+        let service_variables = &launch.service.process.environment;
+        libraries.extend(service_variables.get(PRELOAD).cloned());
         self.environment
             .insert(PRELOAD.to_owned(), libraries.join(":"));
 
         // A program with AddressSanitizer refuses to start if another library is loaded first.
-        let options = own
+        let options = service_variables
             .get("ASAN_OPTIONS")
             .map_or(String::new(), |own| format!("{own}:"));
         self.environment.insert(
@@ -112,14 +122,15 @@ impl HarnessFiles {
         // The page is a shared file from which the library reads the shift of the node's clock.
         if let Some(page) = env::var_os(CLOCK).map(PathBuf::from) {
             set_mode(&page, 0o666)?;
-            let inside = self.add_mount(launch, &page, false);
+            let inside = self.add_mount(launch, &page, WRITABLE);
             self.environment.insert(CLOCK.to_owned(), inside);
         }
         Ok(())
     }
 
-    /// Mounts our `libvoidstar.so` over the image's, which would swallow all assertions and make
-    /// the run look valid.
+    /// Mounts our `libvoidstar.so` over the image's. If that library of Antithesis exists, the SDKs
+    /// hand their assertions to it. The image's version would swallow them all, and make the run
+    /// look valid.
     fn replace_voidstar(&mut self, launch: &Launch, bundle: &Path) -> io::Result<()> {
         let target = Path::new(voidstar::PATH);
         if !launch.service.image.file(target).is_file() {
@@ -134,7 +145,7 @@ impl HarnessFiles {
         let own = bundle.join("libvoidstar.so");
         fs::write(&own, voidstar::LIBRARY)?;
         set_mode(&own, 0o755)?;
-        self.mounts.push(bind(&own, target, true));
+        self.mounts.push(bind(&own, target, READ_ONLY));
         Ok(())
     }
 
@@ -176,8 +187,9 @@ pub fn translate(
     Ok(translated)
 }
 
-/// Returns whether a command in the container can use these SDK variables. They must name the
-/// output folder of a test, and the container must have that folder.
+/// Returns whether a command in the container can get these SDK variables in place of the node's. A
+/// test needs its own, or its assertions would count for the node. The variables must name the
+/// output folder of a test, and `share` must have mounted that folder.
 pub fn can_take(launch: &Launch, variables: &BTreeMap<String, String>) -> bool {
     let is_of_test = variables
         .values()
@@ -185,6 +197,7 @@ pub fn can_take(launch: &Launch, variables: &BTreeMap<String, String>) -> bool {
     is_of_test && launch.service.image.templates().is_some()
 }
 
+/// Returns the path that a file of the run has in the container, or `None` for any other file.
 fn inside_path(launch: &Launch, path: &Path) -> Option<String> {
     let rest = path.strip_prefix(&launch.run).ok()?;
     Some(

@@ -1,5 +1,24 @@
-//! Decides whether a container is ready: by its health check, or else by its ports. Each `Note` is
-//! a file that keeps what earlier starts have shown.
+//! Decides whether a container is ready. The harness asks again and again after each start. This
+//! code runs in the *launcher*, the process that has started the container.
+//!
+//! The service's `Readiness` says which sign is expected:
+//!
+//! - `Health`: the service has a health check, which must pass.
+//! - `Listens`: the Compose file names a port, so the container is a server and must listen.
+//! - `MayListen`: only the image names a port. The container may be a worker that opens none, so
+//!   staying up for a while is enough too.
+//! - `StaysUp`: no port is named at all. The harness does not ask about such a container.
+//!
+//! That expectation can be wrong, so the decision also uses what earlier starts have shown. A
+//! launcher ends with its container, so each such fact is a file, called a `Note`:
+//!
+//! | note | written when | effect | removed when |
+//! |---|---|---|---|
+//! | `Listened` | it listens on a named port, or on any while healthy | staying up is never enough again | never |
+//! | `Healthy` | the health check passes | checks need not keep Docker's pace | never |
+//! | `WithoutPort` | staying up was enough | the next start waits less | never |
+//! | `Repeats` | the launcher restarts it after a quick exit with 0 | it may count as ready at once | it has served |
+//! | `NeverReady` | the harness gives up waiting for it | ports or staying up are enough | it is healthy, or has served and has no check |
 
 use std::collections::BTreeMap;
 use std::os::unix::net::UnixStream;
@@ -18,8 +37,8 @@ use crate::stack::{HealthTimes, Readiness};
 /// connect ends sooner.
 const STAY_UP: Duration = Duration::from_secs(1);
 
-/// The time after which, at the first start, a port counts that neither the Compose file nor the
-/// image names. A server may open a port for its metrics before its main one.
+/// The time for which the first start waits for a named port while only other ports are open. A
+/// server may open a port for its metrics before its main one.
 const OTHER_PORT_WAIT: Duration = Duration::from_secs(8);
 
 /// The minimum pause after a failed health check. The harness asks far more often, and a check
@@ -43,16 +62,13 @@ impl ReadinessCheck {
         // This process shares its network namespace with the container, so these are the
         // container's ports.
         let open = listening_ports(std::process::id());
-        if has_own_port(launch, &open) {
+        if has_named_port(launch, &open) {
             Note::Listened.write(data, "");
         }
 
-        // The launcher writes `Repeats` for a *repeating job*: a container that soon exits with 0,
-        // and that `restart: always` starts again. The harness writes `NeverReady` when it gives up
-        // waiting for a container.
-        //
-        // A repeating job counts as ready only if no port or health check is expected of it. A
-        // server, too, may exit with 0 once, after it has created its files.
+        // A container that keeps exiting with 0 is probably a job with `restart: always`, and will
+        // never show a sign. But a server, too, may exit with 0 once, after it has created its
+        // files. So count it as ready only if no port or health check is expected of it.
         let needs_no_sign = matches!(launch.service.readiness, Readiness::MayListen(_))
             || Note::NeverReady.exists(data);
         if has_served(launch) {
@@ -84,9 +100,11 @@ impl ReadinessCheck {
         }
     }
 
-    /// Runs the health check if it is due. Until a check has passed, none runs earlier than
-    /// Docker's would. A check that runs before the entry point is done may create files as root,
-    /// such as RabbitMQ's cookie.
+    /// Runs the health check if it is due, and otherwise fails.
+    ///
+    /// Until a check has passed once, each waits as long as it would in Docker (`times.pause_at`,
+    /// for a container of a given age). An earlier check could run before the entry point is done,
+    /// and create files as root, such as RabbitMQ's cookie.
     fn check_health(
         &self,
         container: &Container,
@@ -94,9 +112,9 @@ impl ReadinessCheck {
         times: HealthTimes,
         client: &UnixStream,
     ) -> Result<(), String> {
-        let is_first_start = !Note::Healthy.exists(&container.launch.node.data);
+        let was_never_healthy = !Note::Healthy.exists(&container.launch.node.data);
         let first_check = times.pause_at(Duration::ZERO);
-        if is_first_start && container.began.elapsed() < first_check {
+        if was_never_healthy && container.began.elapsed() < first_check {
             return Err(format!(
                 "its first health check comes after {first_check:?}, as in Docker"
             ));
@@ -111,22 +129,25 @@ impl ReadinessCheck {
         let mut pause = HEALTH_INTERVAL;
         if checked.is_err() {
             *self.healthy_since.lock() = None;
-            if is_first_start {
+            if was_never_healthy {
                 pause = times.pause_at(container.began.elapsed());
             }
         }
 
         let checked =
-            checked.and_then(|()| self.await_first_port(&container.launch, times.interval));
+            checked.and_then(|()| self.require_first_port(&container.launch, times.interval));
         checked.inspect_err(|why| {
             *self.last_failure.lock() = Some((Instant::now() + pause, why.clone()))
         })
     }
 
-    /// Fails for up to `interval` while a healthy container has no open port. Database images run
-    /// their first scripts on a temporary server without a port, on which the usual checks pass.
-    /// Under Docker, such a stack sometimes fails to start.
-    fn await_first_port(&self, launch: &Launch, interval: Duration) -> Result<(), String> {
+    /// Fails while a container that is healthy for the first time has no open port, for up to
+    /// `interval`.
+    ///
+    /// Database images run their first scripts on a temporary server without a port, on which the
+    /// usual checks pass. The services that depend on the database would then start too early. That
+    /// sometimes happens under Docker, and this wait keeps it from spoiling a run.
+    fn require_first_port(&self, launch: &Launch, interval: Duration) -> Result<(), String> {
         let since = *self.healthy_since.lock().get_or_insert_with(Instant::now);
         let needs_port = !launch.service.ports.is_empty() && !has_served(launch);
         if needs_port
@@ -139,7 +160,7 @@ impl ReadinessCheck {
     }
 }
 
-/// Returns whether the container was ever healthy, or has listened on one of its ports.
+/// Returns whether the container was ever healthy, or has listened on a named port.
 pub fn has_served(launch: &Launch) -> bool {
     Note::Healthy.exists(&launch.node.data) || Note::Listened.exists(&launch.node.data)
 }
@@ -175,18 +196,21 @@ fn run_health_check(
 /// silent client.
 fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
     let Launch { service, node, .. } = &*container.launch;
-    if has_own_port(&container.launch, open) {
+    if has_named_port(&container.launch, open) {
         return Ok(());
     }
 
-    // Without an expected port, count as ready after a wait: a configuration can move a server to
-    // another port, and a worker has none. `is_known` is true if the container has already counted
-    // as ready that way.
-    let is_known = Note::WithoutPort.exists(&node.data);
+    // No named port is open. The container may still be ready: a configuration can move a server to
+    // another port, and a worker has none. So choose how long it must stay up instead.
+    let was_ready_without_port = Note::WithoutPort.exists(&node.data);
     let wait = match service.readiness {
+        // The harness has already waited in vain once.
         _ if Note::NeverReady.exists(&node.data) => STAY_UP,
+        // A server must open some port.
         Readiness::Listens if open.is_empty() => Duration::MAX,
-        _ if is_known => STAY_UP,
+        // An earlier start has shown that no named port will come.
+        _ if was_ready_without_port => STAY_UP,
+        // This is a worker, or a server that is slow to listen.
         Readiness::MayListen(wait) if open.is_empty() => wait,
         _ => OTHER_PORT_WAIT,
     };
@@ -203,6 +227,7 @@ fn check_ports(container: &Container, open: &[u16]) -> Result<(), String> {
     Err(format!("it does not listen on port {}", ports.join(" or ")))
 }
 
-fn has_own_port(launch: &Launch, open: &[u16]) -> bool {
+/// Returns whether one of the `open` ports is named by the Compose file or the image.
+fn has_named_port(launch: &Launch, open: &[u16]) -> bool {
     open.iter().any(|port| launch.service.ports.contains(port))
 }

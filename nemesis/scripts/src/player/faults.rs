@@ -1,9 +1,20 @@
-//! The faults of a round, from their start to their heal. The player of scripts (`Round`) calls
-//! these methods for its steps. The `Stage` is its interface to the cluster, and a `Miss` is the
-//! reason why a round does not count.
+//! Starts and heals the faults of one round of a scenario, and tracks which nodes are *away*: down,
+//! paused or cut off.
 //!
-//! A *held* fault lasts until a later step heals it. A *timed* fault starts at its `--at`. A node
-//! is *away* if it is down, paused or cut off.
+//! | step | term | the next step comes |
+//! |---|---|---|
+//! | `kill n1` | *held*: it lasts until a `heal` step | when the fault is in place |
+//! | `kill n1 --for 2s` | | when the fault is over |
+//! | `kill n1 --for 2s --at 5s` | *timed*: it starts in the background | at once |
+//! | `kill n1 --optional` | *optional*: it need not have an effect | when the fault is in place |
+//! | `kill n1 --optional --within 50ms` | *may be skipped* | also after 50 ms, if the fault could not begin |
+//!
+//! A fault is over only when the nemesis has verified its heal, for example that a restarted node
+//! is ready. A `heal` step does not wait for that. Until then, the node is *returning*.
+//!
+//! `Round` is the state of the round, and `Stage` is its interface to the cluster and the nemesis.
+//! If a step does not do what it says, the round does not count, and a `Miss` says why.
+//! `Miss::Goal` holds any reason as text.
 
 use std::time::Duration;
 
@@ -11,21 +22,25 @@ use tokio::time::{Instant, sleep, timeout};
 use tribunal_nemesis::schedule::{ScheduledFault, Targets};
 use tribunal_nemesis::{FaultKind, FaultReport, Node, Outcome, node_name, parse_node};
 
-use super::{Miss, MissedStep, POLL_INTERVAL, Round, Stage, before};
+use super::{Miss, MissedStep, POLL_INTERVAL, Round, Stage, run_until};
 use crate::Step;
 use crate::absence::Topology;
 use crate::fault_step::FaultStep;
 use crate::heal::{FaultFilter, HeldPart, planned_nodes, split_for_heals};
 use crate::start_step::ENDING_KINDS;
 
-/// The index of a fault that was skipped. A later `heal` still finds the fault, and does nothing.
+/// The stand-in for the index of a fault that was skipped, and so is not in `Round::faults`. A
+/// later `heal` still finds the fault, and does nothing.
 const SKIPPED: usize = usize::MAX;
 
 pub(super) struct StartedFault<'a> {
+    /// The id by which the stage knows the fault.
     pub id: u64,
     /// The index of the fault's step in the script.
     pub position: usize,
+    /// The step as it is written. `step.order` has its arguments, such as `--for` (`lasts`).
     pub step: &'a FaultStep,
+    /// The fault, with nodes in place of the step's names. `fault.fault` is its kind.
     pub fault: ScheduledFault,
     /// True if the fault still waits to be healed.
     pub is_held: bool,
@@ -33,6 +48,7 @@ pub(super) struct StartedFault<'a> {
 }
 
 impl<'a, S: Stage> Round<'a, S> {
+    /// Takes the step of a fault that is not timed.
     pub(super) async fn start_fault(
         &mut self,
         position: usize,
@@ -41,7 +57,7 @@ impl<'a, S: Stage> Round<'a, S> {
     ) -> Result<(), Miss> {
         if !step.may_be_skipped() {
             self.await_room_for(&fault).await?;
-        } else if !self.await_turn_of(&fault, step.within).await {
+        } else if !self.can_begin_within(&fault, step.within).await {
             self.skip(position, step, fault);
             return Ok(());
         }
@@ -58,8 +74,8 @@ impl<'a, S: Stage> Round<'a, S> {
         Ok(())
     }
 
-    /// Waits until a fault is in place, and until it is over if it has a length. Fails if it spared
-    /// a target.
+    /// Waits until a fault is in place, and until it is over if it has a length. Fails if a fault
+    /// that is not optional has left out one of its targets.
     async fn await_installation(&mut self, index: usize) -> Result<(), Miss> {
         let StartedFault { id, step, .. } = self.faults[index];
         if !self.stage.await_in_place(id).await {
@@ -68,9 +84,8 @@ impl<'a, S: Stage> Round<'a, S> {
         }
 
         self.faults[index].began = Instant::now();
-        // `step.order` holds the fault's arguments, and `lasts` is its `--for`.
         if let Some(lasts) = step.order.lasts {
-            self.await_own_heal(id, step, lasts).await;
+            self.await_end_of(id, step, lasts).await;
         }
 
         match self.stage.report(id) {
@@ -92,7 +107,7 @@ impl<'a, S: Stage> Round<'a, S> {
     }
 
     /// Waits up to `limit`, and returns whether a fault that may be skipped can begin.
-    async fn await_turn_of(&self, fault: &ScheduledFault, limit: Option<Duration>) -> bool {
+    async fn can_begin_within(&self, fault: &ScheduledFault, limit: Option<Duration>) -> bool {
         let mut needed = planned_nodes(fault, self.node_count());
         // A fault that claims its nodes, such as a kill, needs them running and free of other such
         // faults. A partition does not.
@@ -122,9 +137,10 @@ impl<'a, S: Stage> Round<'a, S> {
         }
     }
 
-    /// Waits for a fault to end. While another fault is held, it waits only up to a limit, because
-    /// the heal may not be verified until that fault is healed too.
-    pub(super) async fn await_own_heal(&self, id: u64, step: &FaultStep, mut limit: Duration) {
+    /// Waits until a fault is over, but only up to `limit` while another fault is held. A restarted
+    /// node may not get ready while it is cut off, for example. The step that heals the cut comes
+    /// later, so an unlimited wait would block it.
+    pub(super) async fn await_end_of(&self, id: u64, step: &FaultStep, mut limit: Duration) {
         if self.held().next().is_none() {
             return self.stage.await_end(id).await;
         }
@@ -135,6 +151,8 @@ impl<'a, S: Stage> Round<'a, S> {
         let _ = timeout(limit, self.stage.await_end(id)).await;
     }
 
+    /// Hands consecutive timed faults to the nemesis together. `first` is the position of the
+    /// first.
     pub(super) fn start_timed(&mut self, first: usize, group: &'a [Step]) -> Result<(), Miss> {
         let mut timed = Vec::new();
         for (position, step) in (first..).zip(group.iter().filter_map(Step::fault)) {
@@ -192,7 +210,9 @@ impl<'a, S: Stage> Round<'a, S> {
 
         let mut result = Ok(());
         for fault in self.faults.iter().filter(|it| !it.step.is_held()) {
-            if let Err(miss) = before(self.stage.deadline(), self.stage.await_end(fault.id)).await {
+            if let Err(miss) =
+                run_until(self.stage.deadline(), self.stage.await_end(fault.id)).await
+            {
                 self.stage.release(fault.id);
                 let position = fault.position;
                 result = result.and(Err(MissedStep { position, miss }));
@@ -212,8 +232,8 @@ impl<'a, S: Stage> Round<'a, S> {
         let has_timed_effect = timed.any(|it| self.has_effect(it.id));
 
         for fault in &self.faults {
-            let is_excused =
-                fault.step.order.is_optional || fault.step.at.is_some() && has_timed_effect;
+            let is_timed = fault.step.at.is_some();
+            let is_excused = fault.step.order.is_optional || (is_timed && has_timed_effect);
             if let Some(report) = self.stage.report(fault.id)
                 && !report.effective
                 && !is_excused
@@ -245,28 +265,36 @@ impl<'a, S: Stage> Round<'a, S> {
         parts.collect()
     }
 
-    /// Returns the nodes that are down, paused or cut off now. A heal counts from its step on, so
-    /// that the next step does not race with it.
+    /// Returns the nodes that are away now.
+    ///
+    /// A returning node does not count. Otherwise the step after a `heal` would find the node away
+    /// or not, depending on how fast the heal is.
     pub(super) fn away(&self) -> Vec<Node> {
-        let mut topology = self.topology_of(
-            self.faults
-                .iter()
-                .filter(|it| it.is_held || it.step.at.is_some()),
-        );
-        let nodes = self.order.nodes.iter();
+        // Only held and timed faults can be in place between two steps. Any other fault has been
+        // healed by a `heal` step, or within its own step.
+        let in_place = self
+            .faults
+            .iter()
+            .filter(|it| it.is_held || it.step.at.is_some());
+        let mut topology = self.topology_of(in_place);
+
+        // Add the nodes that are down for any other reason.
+        let all_nodes = self.order.nodes.iter();
         topology.down.extend(
-            nodes.filter(|node| !self.stage.is_running(**node) && !self.is_returning(**node)),
+            all_nodes.filter(|node| !self.stage.is_running(**node) && !self.is_returning(**node)),
         );
         topology.away(self.node_count())
     }
 
-    /// Returns the nodes that stay away until a later step.
+    /// Returns the nodes that stay away until a later step: those under held faults, and those that
+    /// wait for their first `start`.
     pub(super) fn held_away(&self) -> Vec<Node> {
         let mut topology = self.topology_of(self.held());
         topology.down.extend(&self.unstarted);
         topology.away(self.node_count())
     }
 
+    /// Returns the nodes that these faults keep down, and the links that they cut.
     fn topology_of<'f>(&self, faults: impl Iterator<Item = &'f StartedFault<'f>>) -> Topology {
         let mut topology = Topology::default();
         for it in faults {
@@ -288,8 +316,8 @@ impl<'a, S: Stage> Round<'a, S> {
         healed.any(|it| it.fault.fault.claims_nodes() && self.nodes_under(it.id).contains(&node))
     }
 
-    /// Returns the nodes that a fault affects now. Only its report knows the node of a role, and
-    /// whether the fault has not begun or was skipped.
+    /// Returns the nodes that a fault affects now. They come from the nemesis's report, because the
+    /// nemesis may resolve a target such as `leader` itself, and may not have begun the fault.
     fn nodes_under(&self, id: u64) -> Vec<Node> {
         match self.stage.report(id) {
             Some(report) if report.outcome != Outcome::Skipped && !self.stage.has_ended(id) => {
@@ -322,9 +350,10 @@ async fn await_true(limit: Duration, condition: impl Fn() -> bool) -> bool {
     true
 }
 
-/// Returns whether a fault missed one of its targets. The nemesis leaves out the nodes that another
-/// fault still holds.
+/// Returns whether a fault has left out one of its targets. The nemesis leaves out the nodes that
+/// are still under another fault.
 fn has_spared_target(fault: &ScheduledFault, report: &FaultReport) -> bool {
+    // The report of a kill, terminate, power loss or pause lists exactly the nodes that it has hit.
     let hits_each = ENDING_KINDS.contains(&fault.fault) || fault.fault == FaultKind::Pause;
     match &fault.targets {
         _ if report.outcome == Outcome::Skipped => true,

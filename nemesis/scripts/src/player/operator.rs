@@ -1,8 +1,17 @@
-//! Plays the steps that an operator would take by hand: commands, and starts of nodes.
+//! Plays the steps of a scenario that an operator would take by hand: commands, and starts of
+//! nodes.
 //!
-//! The `Stage` is the player's interface to the cluster. It is *broken* once the run has found a
-//! problem. A `Miss` is the reason why a round does not count, and `Miss::Goal` means that a step
-//! did not achieve what it says.
+//! ```text
+//! run old -- admin compact                 must exit with 0
+//! expect n2 '^7$' --within 5s -- get x     must print the pattern, and is retried for 5 s
+//! expect n2 ALARM --not -- admin status    must exit with 0, and must not print the pattern
+//! start n3
+//! ```
+//!
+//! A wrong output of an `expect` is a possible violation. Any other failure is only a `Miss`: the
+//! round has not tested what it should, and does not count. `Miss::Goal` holds the reason as text.
+//!
+//! The `Stage` is the interface to the cluster. It is *broken* once the run has found a problem.
 
 use std::time::Duration;
 
@@ -12,7 +21,7 @@ use tribunal_nemesis::{Node, node_name};
 use super::{
     CommandEnd, CommandOutcome, Miss, MissedStep, POLL_INTERVAL, Round, Stage, UnmetExpectation,
 };
-use crate::command_step::CommandStep;
+use crate::command_step::{CommandStep, Expectation};
 use crate::start_step::StartStep;
 
 /// The pause before a command is retried. Each try starts a program.
@@ -27,6 +36,7 @@ pub(super) struct BackgroundCommand {
 }
 
 impl<S: Stage> Round<'_, S> {
+    /// Runs the command of a step once for each of its nodes.
     pub(super) async fn run_command(
         &mut self,
         position: usize,
@@ -38,7 +48,7 @@ impl<S: Stage> Round<'_, S> {
                 self.await_return(node).await;
             }
             // Stop after a failed `expect` or another problem, which further commands could hide.
-            if self.is_decided() {
+            if self.has_found_problem() {
                 break;
             }
 
@@ -78,11 +88,11 @@ impl<S: Stage> Round<'_, S> {
             return Ok(());
         };
 
-        // Only a wrong output is an unmet expectation: the pattern is absent, or present despite
-        // `--not`. With `--not`, a command that fails prints no pattern either, which proves
-        // nothing.
+        // The output is wrong if it lacks the pattern, or has it despite `--not`. So a `--not`
+        // command that only exits with an error has no wrong output. It has proved nothing, and is
+        // a miss.
         if let Some(expected) = step.expectation.clone()
-            && expected.is_in(&outcome.output) == expected.is_negated
+            && is_wrong_output(&expected, &outcome.output)
             && !self.stage.is_broken()
         {
             self.unmet = Some(UnmetExpectation {
@@ -105,7 +115,8 @@ impl<S: Stage> Round<'_, S> {
     }
 
     /// Retries a command for the time of `--within`. The error has the outcome of the last try, and
-    /// whether any try failed.
+    /// whether any try failed to exit with 0. Only then can an overloaded host excuse a wrong
+    /// output.
     async fn try_until_success(
         &mut self,
         node: Node,
@@ -156,7 +167,7 @@ impl<S: Stage> Round<'_, S> {
     /// Starts nodes and waits for their processes, but not until they are ready, which may need the
     /// next step.
     pub(super) async fn start_nodes(&mut self, step: &StartStep) -> Result<(), Miss> {
-        // Pair each node with the unhealed fault that took it down, if there is one.
+        // Pair each node with the fault that keeps it down. A node that has never run has none.
         let nodes = step
             .find_nodes(&self.held_parts(), &self.unstarted, &self.names)
             .map_err(Miss::Goal)?;
@@ -192,6 +203,15 @@ impl<S: Stage> Round<'_, S> {
                 .map_err(Miss::Goal)?;
         }
         Ok(())
+    }
+}
+
+fn is_wrong_output(expected: &Expectation, output: &str) -> bool {
+    let has_pattern = expected.is_in(output);
+    if expected.is_negated {
+        has_pattern
+    } else {
+        !has_pattern
     }
 }
 

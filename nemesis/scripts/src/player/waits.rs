@@ -1,8 +1,28 @@
-//! The `await` steps of a round. Each has a time limit. A node is *away* if it is down, paused or
-//! cut off. A *held* fault lasts until a later step heals it.
+//! Plays the `await` steps of a scenario.
 //!
-//! The `Stage` is the player's interface to the cluster. It is *broken* once the run has found a
-//! problem. A `Miss` is the reason why a round does not count.
+//! | `await …` | waits until | usual limit |
+//! |---|---|---|
+//! | `25 writes`, `success` | so many new writes, or any new operation, have succeeded | long |
+//! | `3 requests at old` | clients have sent so many requests to the node | short |
+//! | `open-write` | a write is under way | short |
+//! | `responses` | half of the open requests have ended | short |
+//! | `write-traffic at db` | one of the nodes takes part in a write | short |
+//! | `send at old` | one of the nodes has sent data to another node | short |
+//! | `5000 keys`, `100 MB` | extra clients have written so much | twice long |
+//! | `catch-up at old` | the nodes are close behind the others | twice long |
+//! | `effect` | the latest fault has taken effect | short |
+//! | `survivors` | each node that the fault has spared serves | set by the stage |
+//! | `service` | the nodes that are not away have taken over | set by the stage |
+//! | `failover` | the same, and the leader has changed | set by the stage |
+//! | `leader`, `log 'saved'` | a node leads, or has logged a match | long |
+//!
+//! The long limit is the time in which the system must recover from a fault (`recovery_limit`). The
+//! short one is the time in which every client sends another request (`request_limit`). `--within`
+//! replaces either. A wait that runs out is a `Miss`, and its round does not count.
+//!
+//! A node is *away* if it is down, paused or cut off. A *held* fault lasts until a later step heals
+//! it. The `Stage` is the interface to the cluster, and is *broken* once the run has found a
+//! problem.
 
 use std::time::Duration;
 
@@ -29,44 +49,45 @@ impl<S: Stage> Round<'_, S> {
         // With `at`, only those nodes count, so treat all others as away.
         if let Some(list) = &wait.at {
             at = self.names.nodes(list).map_err(Miss::Goal)?;
-            away = self.order.nodes.clone();
-            away.retain(|node| !at.contains(node));
+            let all_nodes = self.order.nodes.iter().copied();
+            away = all_nodes.filter(|node| !at.contains(node)).collect();
         }
 
-        let (recovery, request) = (self.stage.recovery_limit(), self.stage.request_limit());
+        let (long, short) = (self.stage.recovery_limit(), self.stage.request_limit());
         // The first five conditions are about the clients' operations, and become a `Goal`. The
         // others have their own waits.
         let (goal, usual_limit) = match wait.condition {
-            Condition::Writes(count) => (Goal::Writes(count), recovery),
-            Condition::Success => (Goal::AnySuccess, recovery),
-            Condition::Requests(count) => (Goal::RequestsAt(at[0], count), request),
-            Condition::OpenWrite => (Goal::OpenWrite(wait.at.as_ref().and(Some(at[0]))), request),
-            Condition::Responses => (Goal::OpenRequestsEnd, request),
+            Condition::Writes(count) => (Goal::Writes(count), long),
+            Condition::Success => (Goal::AnySuccess, long),
+            Condition::Requests(count) => (Goal::RequestsAt(at[0], count), short),
+            Condition::OpenWrite => {
+                let node_or_any = wait.at.as_ref().and(Some(at[0]));
+                (Goal::OpenWrite(node_or_any), short)
+            }
+            Condition::Responses => (Goal::OpenRequestsEnd, short),
             Condition::WriteTraffic => {
-                let limit = wait.within.unwrap_or(request);
+                let limit = wait.within.unwrap_or(short);
                 return self.stage.await_write_traffic(&at, limit).await;
             }
-            Condition::Send => return self.await_send(&at, wait.within.unwrap_or(request)).await,
+            Condition::Send => return self.await_send(&at, wait.within.unwrap_or(short)).await,
             // Ballast is data that only makes the system's state or log large.
             Condition::Ballast(ballast) => {
-                let limit = wait.within.unwrap_or(2 * recovery);
+                let limit = wait.within.unwrap_or(2 * long);
                 return self.stage.add_ballast(ballast, &away, limit).await;
             }
             Condition::CatchUp => {
-                let limit = wait.within.unwrap_or(2 * recovery);
+                let limit = wait.within.unwrap_or(2 * long);
                 return self.stage.await_catch_up(&at, limit).await;
             }
             Condition::Effect => return self.await_effect(wait).await,
             Condition::Survivors => return self.await_survivors().await,
             Condition::Service | Condition::Failover => return self.await_failover(wait).await,
             Condition::Leader => {
-                return self
-                    .await_leader_at(&at, wait.within.unwrap_or(recovery))
-                    .await;
+                return self.await_leader_at(&at, wait.within.unwrap_or(long)).await;
             }
             Condition::Log(pattern) => {
                 return self
-                    .await_log(pattern, &at, wait.within.unwrap_or(recovery))
+                    .await_log(pattern, &at, wait.within.unwrap_or(long))
                     .await;
             }
         };
@@ -97,12 +118,18 @@ impl<S: Stage> Round<'_, S> {
         Ok(())
     }
 
+    /// Plays `await failover` and `await service`.
+    ///
+    /// `self.leader` is the last leader that any step has found. `self.former_leader` is the one
+    /// from before the latest fault or command, which a failover must replace. If that node is
+    /// away, writes without it prove the failover, and the stage waits for those. If it is not
+    /// away, writes prove nothing, so another node must first report that it leads.
     async fn await_failover(&mut self, wait: &Wait) -> Result<(), Miss> {
         let away = self.away();
-        // Only a required wait insists on a change of leader, and uses that change up.
+        // A wait with `--optional` neither insists on a change of leader, nor uses that change up.
         if !wait.is_optional {
-            let is_leader_present = away.is_empty() || self.has_spared_leader(&away);
-            if wait.condition == Condition::Failover && is_leader_present {
+            let is_leader_reachable = away.is_empty() || self.are_only_followers(&away);
+            if wait.condition == Condition::Failover && is_leader_reachable {
                 self.await_other_leader(wait, &away).await?;
             }
 
@@ -123,24 +150,28 @@ impl<S: Stage> Round<'_, S> {
         self.stage.await_failover(wait, &away, only_fault).await
     }
 
-    /// Records the leader before an action, if a later step awaits a failover. The script need not
-    /// have named that node.
+    /// Records the leader before a fault or a command, if a later step awaits a failover. The
+    /// script need not have named that node.
     pub(super) async fn note_former_leader(&mut self, position: usize) {
         let mut later = self.steps[position..].iter();
         let is_needed = later
             .any(|it| matches!(it, Step::Await(wait) if wait.condition == Condition::Failover));
 
-        // With several services, it is unknown whose leader is meant. With one, any node identifies
-        // it.
-        let is_one_service = self.names.peers_of(1).len() == self.order.nodes.len();
+        // With several services, it is unknown whose leader is meant. With one, the peers of any
+        // node are the whole cluster.
+        let any_node = 1;
+        let is_one_service = self.names.peers_of(any_node).len() == usize::from(self.node_count());
         if self.leader.is_none() && is_needed && is_one_service {
-            self.leader = self.stage.leader_among(&self.present_peers_of(1)).await;
+            self.leader = self
+                .stage
+                .leader_among(&self.present_peers_of(any_node))
+                .await;
         }
         self.former_leader = self.leader;
     }
 
-    /// Returns whether only followers of the former leader are away.
-    fn has_spared_leader(&self, away: &[Node]) -> bool {
+    /// Returns whether all nodes in `away` are followers of the former leader.
+    fn are_only_followers(&self, away: &[Node]) -> bool {
         let Some(leader) = self.former_leader else {
             return false;
         };
@@ -154,8 +185,9 @@ impl<S: Stage> Round<'_, S> {
             "no node is down, paused or cut off, and no leader is known from before the fault";
         let former = self.former_leader.ok_or(Miss::Goal(why.to_owned()))?;
 
-        // A slow or restarted leader may take long to lose its role. A leader that has only lost a
-        // follower keeps it.
+        // If no node is away, the fault has slowed or restarted the leader, which may take long to
+        // lose its role. If only followers are away, the leader will most likely keep it, so give
+        // up soon.
         let usual_limit = if away.is_empty() {
             self.stage.recovery_limit()
         } else {
@@ -200,8 +232,9 @@ impl<S: Stage> Round<'_, S> {
         }
     }
 
-    /// Starts watching the logs for the waits that follow `position`, up to the next action. An
-    /// action may cause its line before it is over.
+    /// Starts watching the logs for the `await log` steps from `position` up to the next *action*:
+    /// a fault, a heal, a start or a command. This is called before the step at `position` is
+    /// taken, because a node may log the awaited line while that step is still under way.
     pub(super) fn watch_logs_from(&mut self, position: usize) {
         let following = self.steps[position + 1..]
             .iter()
@@ -253,7 +286,8 @@ impl<S: Stage> Round<'_, S> {
     async fn await_effect(&mut self, wait: &Wait) -> Result<(), Miss> {
         let limit = wait.within.unwrap_or(self.stage.request_limit());
         let id = self.latest(&FaultFilter::default()).id;
-        // If several faults are held and all are optional, the effect of any is enough.
+        // A script may put optional faults on several targets, because it does not know which of
+        // them has traffic. The effect of any is then enough.
         if wait.escalate.is_none()
             && self.held().count() > 1
             && self.held().all(|it| it.step.order.is_optional)
@@ -269,7 +303,7 @@ impl<S: Stage> Round<'_, S> {
         // The weaker fault no longer counts for the round.
         let mut weaker = self.faults.pop().expect("it was the latest");
         self.stage.release(id);
-        self.await_own_heal(id, weaker.step, limit).await;
+        self.await_end_of(id, weaker.step, limit).await;
         weaker.fault.strength = wait.escalate;
         self.start_fault(weaker.position, weaker.step, weaker.fault)
             .await?;

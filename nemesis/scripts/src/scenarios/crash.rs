@@ -1,19 +1,30 @@
 //! The scenario `crash`: nodes crash many times while requests are in flight. Their callers must
 //! recover by themselves.
 //!
-//! A *service* is a group of nodes that run the same program, and a *cluster* if they work
-//! together. Its *callers* are the services that connect to it.
+//! A round of the plain form looks like this:
 //!
-//! In the variants, the node stays down until its callers' connections are refused, or its callers
-//! crash next, or its whole cluster crashes. A node outside a cluster also crashes after a failed
-//! write or sync. That needs `disk-error`, frequent writes, and all that `crash-at-call` needs.
+//! ```text
+//! victim = leader
+//! await open-write                                       a client's write is under way
+//! await write-traffic at victim --within 1s --optional   the victim takes part in a write
+//! kill victim --for 0s                                   it restarts at once
+//! ```
 //!
-//! A crash counts if a client wrote to the node, or if the node received data while a write was
-//! under way.
+//! Each variant has a function that writes its steps. A *cluster* is a service whose nodes work
+//! together, and the *callers* of a service are the services that connect to it.
 //!
-//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
-//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
-//! `Spare`.
+//! | function | variant |
+//! |---|---|
+//! | `crash` | the plain form, with a kill or a power loss |
+//! | `crash_together` | all nodes of a cluster crash |
+//! | `stay_down` | the node stays down until its callers' connections are refused |
+//! | `crash_with_callers` | its callers crash next |
+//! | `crash_after_error` | a node outside a cluster loses power after a failed write or sync |
+//!
+//! The last variant needs `disk-error`, frequent writes, and all that `crash-at-call` needs.
+//!
+//! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
+//! its priority if time is short: `Basic`, then `Further`, then `Spare`.
 
 use std::time::Duration;
 
@@ -38,7 +49,7 @@ const REPEATS_FOR: Duration = Duration::from_millis(1500);
 /// The wait for write traffic at a node. Even a worker that polls gets work in this time.
 const TRAFFIC_WITHIN: &str = "1s";
 
-/// The time for a caller to notice that its dependency is gone, and to respond to its own clients.
+/// The time for a caller to notice that the victim is gone, and to respond to its own clients.
 const NOTICE: &str = "60ms";
 
 /// The time for which a node stays down. Workers try to reconnect within it.
@@ -62,6 +73,8 @@ const ERROR_UNTIL_CRASH: &str = "400ms";
 /// that sync.
 const FAILING_CALLS: [FileAction; 3] = [FileAction::Write, FileAction::Sync, FileAction::Write];
 
+/// Returns the attempts that fit the system. `allows(kind, n)` checks that the run has this kind of
+/// fault, and that the service's contract allows it on `n` nodes.
 fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
@@ -71,27 +84,30 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
         } else {
             REPEATS_FOR
         };
+        // True if the service's file calls are intercepted, so that a fault can wait for one.
+        let has_trigger_points = service.can_aim();
 
-        let mut rank = Rank::Basic;
-        for kind in [Kill, PowerLoss]
+        // After kills, power losses are only a variant. They are even left for spare time in two
+        // cases. In a cluster, the other nodes hide what one has lost. Among several services, it
+        // is enough that the scenario `crash-at-call` cuts the power at trigger points.
+        let is_covered_elsewhere = has_trigger_points && layout.is_composed();
+        let second_rank = if service.is_cluster || is_covered_elsewhere {
+            Rank::Spare
+        } else {
+            Rank::Further
+        };
+        let kinds = [Kill, PowerLoss]
             .into_iter()
-            .filter(|it| service.allows(*it, 1))
-        {
+            .filter(|it| service.allows(*it, 1));
+        for (kind, rank) in kinds.zip([Rank::Basic, second_rank]) {
             attempts.push(Attempt::new(rank, position, kind, crash).repeated_for(time));
-            // The second kind ranks lower: a cluster's other nodes hide what one has lost, and
-            // `crash-at-call` cuts the power too. That scenario runs where faults can wait for file
-            // calls (`can_aim`).
-            rank = if service.is_cluster || service.can_aim() && layout.is_composed() {
-                Rank::Spare
-            } else {
-                Rank::Further
-            };
         }
 
         if let Some(kind) = service.first_allowed(&[PowerLoss, Kill], service.nodes.len())
             && service.is_cluster
         {
-            // Crashes of all nodes get less time, because `restart-all` adds two more.
+            // This gets less time, because the scenario `restart-all` also crashes all nodes,
+            // twice.
             attempts.push(
                 Attempt::new(Rank::Basic, position, kind, crash_together)
                     .repeated_for(time * 2 / 3),
@@ -106,12 +122,15 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempts.push(attempt.repeated_for(2 * REPEATS_FOR));
         }
 
-        if service.allows(FaultKind::DiskError, 1) && service.can_aim() && !service.is_cluster {
+        if service.allows(FaultKind::DiskError, 1) && has_trigger_points && !service.is_cluster {
             let attempt = Attempt::new(Rank::Further, position, PowerLoss, crash_after_error);
             attempts.push(attempt.repeated_for(ERRORS_REPEAT_FOR));
         }
     }
 
+    // With several nodes, a crash may hit one that no write reaches, and so test little. The report
+    // then counts a turn only if its `await write-traffic` was met: a client wrote to the node, or
+    // the node received data while a write was under way.
     if layout.node_count() > 1 {
         for attempt in &mut attempts {
             attempt.evidence = Some(Evidence::WriteTraffic);
@@ -143,6 +162,7 @@ fn await_write_at(script: &mut ScriptWriter<'_>, nodes: &str) {
 /// Fails one write or all syncs, and then cuts the power. A store that ignores the error still
 /// serves from its memory, so the power must fail before a checkpoint repairs the files.
 fn crash_after_error(script: &mut ScriptWriter<'_>) {
+    // Keep the calls that the service makes often.
     let mut calls = FAILING_CALLS.to_vec();
     calls.retain(|call| script.can_aim_at(*call));
     if calls.is_empty() {
@@ -151,9 +171,11 @@ fn crash_after_error(script: &mut ScriptWriter<'_>) {
 
     let call = calls[script.turn % calls.len()];
     let error = match call {
-        // After a single failure, the next append would write the lost page again.
+        // A failed sync loses the log's last page. If only one sync failed, the next append would
+        // change that page again, and its sync would save it. So all syncs fail.
         FileAction::Sync => DiskError::Eio,
-        // Later writes must succeed, and land behind the gap.
+        // A failed write leaves a gap in the log. Later writes must succeed, so that acknowledged
+        // records lie behind that gap.
         _ => DiskError::EioOnce,
     };
 
@@ -169,8 +191,9 @@ fn crash_after_error(script: &mut ScriptWriter<'_>) {
 /// Keeps a node down until its callers have been refused. A quick restart is over before callers
 /// reconnect, and some pools never recover from a refusal.
 fn stay_down(script: &mut ScriptWriter<'_>) {
-    // Wait for idle callers first. A busy caller may exit and be restarted, which hides what an
-    // idle one does.
+    // Wait for idle callers first: `await responses` waits until half of the open requests have
+    // ended. A busy caller may exit and be restarted, which hides what an idle one does. `hold`
+    // waits until the kill has lasted its time.
     let victim = script.name_leader("victim");
     steps!(
         script,
@@ -197,8 +220,9 @@ fn crash_together(script: &mut ScriptWriter<'_>) {
     script.crash(script.attempt.kind, all, 1);
 }
 
-/// Crashes a node and then its callers, while they owe it a message. Only their disks remember that
-/// message.
+/// Crashes a node, which forgets the requests that it was working on. Then crashes its callers,
+/// before they can send those requests again. Only the callers' disks still know what is left to
+/// send.
 fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     let victim = script.name_victim();
     let mut callers = Vec::new();
@@ -212,7 +236,7 @@ fn crash_with_callers(script: &mut ScriptWriter<'_>) {
     }
     let callers = callers.join(",");
 
-    // At a write, the dependency has a request that it is about to forget.
+    // At a write to its files, the victim has a request that it is about to forget.
     let mut trigger = String::new();
     if script.can_aim_at(FileAction::Write) {
         // After `CALLS_UNTIL_BUSY` file calls, several requests are under way.

@@ -1,13 +1,15 @@
-//! The scenario `crash-at-call`: a node crashes at a call on its files. That may be in the middle
-//! of a write, around the rare calls of a snapshot or a compaction, or in its recovery. Such states
-//! last microseconds, so a timer never hits them.
+//! The scenario `crash-at-call`: a node crashes at a system call on its files. The states between
+//! two such calls last microseconds, so a timer never hits them. There are three variants:
 //!
-//! While a fault waits for a rare call, clients run at full speed, unless the user has set `--rate`
-//! or `--concurrency`.
+//! - `tear_write` cuts the power in the middle of a write.
+//! - `at_rare_call` crashes around the calls of a snapshot or a compaction. The harness counts each
+//!   service's calls by their kind and their files. A call is *rare* if it is far less frequent
+//!   than the most frequent one. While a fault waits for it, clients run at full speed, unless the
+//!   user has set `--rate` or `--concurrency`.
+//! - `in_recovery` crashes a node again while it restarts.
 //!
-//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
-//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
-//! `Spare`.
+//! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
+//! its priority if time is short: `Basic` comes before `Further`.
 
 use std::time::Duration;
 
@@ -55,6 +57,8 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
 
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
+        // The service's file calls must be intercepted, and its contract must allow a fault at any
+        // time.
         if !service.can_aim() {
             continue;
         }
@@ -87,6 +91,9 @@ fn tear_write(script: &mut ScriptWriter<'_>) {
 }
 
 fn at_rare_call(script: &mut ScriptWriter<'_>) {
+    // List the crashes that this service offers, each as the value of `--after` with its flags, and
+    // the number of syncs until the crash. With `--or-rarest`, the saved steps also work on a
+    // version that writes to other files.
     let mut crashes = Vec::new();
     for (action, syncs_later) in AT_RARE_CALLS {
         if let Some(call) = find_rare_call(&script.calls, action) {
@@ -95,7 +102,8 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
         }
     }
 
-    // A single node has time to wait for its first snapshot.
+    // A node may have made no rare call yet. If it is the system's only node, the run has time to
+    // wait for its first snapshot. So turn 0 waits for the creation of any file.
     let is_alone = !script.layout.is_composed() && script.service().nodes.len() == 1;
     if crashes.is_empty() && is_alone && script.turn == 0 && !script.calls.is_empty() {
         crashes.push((Create.to_string(), AFTERWARDS));
@@ -105,16 +113,18 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     }
 
     let victim = script.name("victim", "any", &[]);
-    // A single node may spend turn 0 waiting for its snapshot, which must not use up the most
-    // revealing crash. So turn 1 begins the list, even if that repeats the crash of turn 0.
-    let turn = script.turn.saturating_sub(usize::from(is_alone));
-    let (call, syncs_later) = &crashes[turn % crashes.len()];
+    // Each turn takes the next crash of the list. A single node may have spent turn 0 on the wait
+    // above, and must not skip the most revealing crash for that. So its turns 0, 1, 2, … take the
+    // crashes 0, 0, 1, ….
+    let index = script.turn.saturating_sub(usize::from(is_alone));
+    let (call, syncs_later) = &crashes[index % crashes.len()];
     let mut call = call.clone();
     if is_alone {
         call += &format!(" --within {AIMS_FOR:?}");
     }
     match syncs_later {
-        // A kill keeps all earlier calls, such as one that has emptied the file.
+        // Prefer a kill. Unlike a power loss, it undoes no earlier call, such as one that has
+        // emptied the file.
         None if script.service().allows(Kill, 1) => {
             steps!(script, "kill {victim} --after {call} --for 0s")
         }
@@ -129,21 +139,23 @@ fn at_rare_call(script: &mut ScriptWriter<'_>) {
     }
 }
 
+/// Returns the call of this kind to crash at: a rare one, or any creation, rename or deletion.
+/// `calls` has the rarest first.
 fn find_rare_call(calls: &[FileCall], action: FileAction) -> Option<&FileCall> {
     let seen = calls.iter().find(|it| it.is_worth_a_crash(action));
     if seen.is_some() || action != Write {
         return seen;
     }
 
-    // No rare write was seen, so take a newly created file. Its writes were not counted if a fault
-    // came with its creation. Skip a file that is renamed or deleted, since those calls can be
-    // targeted instead.
+    // No rare write was counted. But if a fault came just as a file was created, the writes to that
+    // file were not counted. So take a file that has a creation and no writes. Skip it if it is
+    // renamed or deleted, since those calls can be targeted instead.
+    let has_other_call = |files: &str| {
+        let mut on_files = calls.iter().filter(|it| it.files == files);
+        on_files.any(|it| [Write, Rename, Delete].contains(&it.action))
+    };
     let mut created = calls.iter().filter(|it| it.action == Create);
-    created.find(|new| {
-        calls
-            .iter()
-            .all(|it| it.files != new.files || ![Write, Rename, Delete].contains(&it.action))
-    })
+    created.find(|new| !has_other_call(&new.files))
 }
 
 /// Crashes a node again at its first write after a restart. A recovery that rewrites its files must

@@ -2,14 +2,28 @@
 //! writes, while clients still ask the old leader. It must not respond from its own state (Raft
 //! paper, §8).
 //!
-//! If nodes log their terms, an election is also interrupted, so that a second candidate asks for
-//! the votes of the same term. The voters must remember that they have given them (§5.2, and figure
-//! 2).
+//! Each variant has a function that writes its steps:
 //!
-//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
-//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
-//! `Spare`. `allows(kind, n)` checks that the service may get a fault while `n` of its nodes are
-//! away.
+//! | function | variant |
+//! |---|---|
+//! | `fail_over` | the plain form, with a partition, a pause or a kill |
+//! | `wake_up_alone` | a paused leader wakes up behind a partition |
+//! | `depose_deaf_leader` | the leader's last writes arrive, but their replies do not |
+//! | `interrupt_election` | a second candidate asks for the votes of the same term |
+//!
+//! In the last variant, the voters must remember that they have given their votes (§5.2, and figure
+//! 2). It goes like this:
+//!
+//! 1. The leader of term 4 is killed.
+//! 2. Another node logs that it has won term 5. All voters, the winner too, are killed at once. The
+//!    winner's first entry must not reach them, or they would refuse the old leader for its shorter
+//!    log. Delayed packets or slow disks see to that.
+//! 3. The old leader restarts first, times out, and asks for votes for term 5.
+//! 4. The voters are back by then. If they have forgotten their votes, term 5 gets a second leader.
+//!
+//! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
+//! its priority if time is short: `Basic`, then `Further`, then `Spare`. `allows(kind, n)` checks
+//! that the service may get this kind of fault on `n` nodes.
 
 use std::time::Duration;
 
@@ -43,13 +57,12 @@ const LAST_REPLIES_TIME: &str = "50ms";
 /// three seconds.
 const ISOLATION: Duration = Duration::from_millis(3500);
 
-/// The delay of the voters' packets. It is long enough to kill the voters before the winner's first
-/// entry reaches them, with which they would refuse the old leader anyway. It is short enough to
-/// split few votes.
+/// The delay of the voters' packets in an interrupted election. It is long enough to kill the
+/// voters before the winner's first entry reaches them, and short enough to split few votes.
 const ELECTION_DELAY: &str = "30ms";
 
-/// The old leader's head start, as a share of an election. It then times out first, but only after
-/// the others are back.
+/// The time by which the old leader restarts before the voters, as a share of its downtime, which
+/// is about one election. It then times out first, but only after the others are back.
 const HEAD_START: &str = "20%";
 
 /// The time for which elections are interrupted. Only some turns get the old leader into the same
@@ -77,9 +90,11 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             attempt.turns += usize::from(kind == Partition);
             attempts.push(attempt);
         }
-        // A known election timeout means short timers. `fail_over` then wakes the paused leader
-        // alone, and needs no separate attempt for that.
-        if layout.election_timeout.is_none()
+        // The next two variants are not for a system whose election timeout is known, which only
+        // that of a built-in system can be. Its timers are short, so `fail_over` itself wakes its
+        // paused leader alone.
+        let has_short_timers = layout.election_timeout.is_some();
+        if !has_short_timers
             && layout.has_workload
             && service.allows(Pause, 1)
             && service.allows(Partition, 1)
@@ -89,7 +104,7 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
             );
         }
         // A cut in one direction needs the virtual network (`has_switch`).
-        if layout.election_timeout.is_none()
+        if !has_short_timers
             && layout.has_workload
             && layout.has_switch
             && service.has_clients
@@ -130,8 +145,9 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
     let kind = script.attempt.kind;
     let old = script.name_leader("old");
 
-    // With short timers, a leader gives up before its successor writes, or as soon as it hears of
-    // it. So cut it off too, and let it wake up alone.
+    // A built-in system has short timers. Its leader gives up before its successor writes if it is
+    // only cut off, and as soon as it hears of the successor if it is only paused. So do both, and
+    // let it wake up alone.
     let wakes_alone = kind == Pause
         && script.layout.election_timeout.is_some()
         && script.service().allows(Partition, 1);
@@ -156,9 +172,9 @@ fn fail_over(script: &mut ScriptWriter<'_>) {
         steps!(script, "heal pause {old}", "sleep {WAKE_UP_TIME}");
     }
 
-    // The first turn is short, because it is essential, and so the walk cannot begin before it
-    // ends. The following turns isolate the leader for long, at most once for each node of a small
-    // cluster.
+    // Turn 0 stays short, because it comes early in the run, and the walk begins only after it. The
+    // next three turns isolate the leader for long. That is once for each node of a small cluster,
+    // in case the leader is unknown.
     if kind == Partition && (1..=SMALL_CLUSTER).contains(&script.turn) {
         script.outlast_timeouts(ISOLATION);
     }
@@ -182,6 +198,9 @@ fn wake_up_alone(script: &mut ScriptWriter<'_>) {
 
 /// Lets a leader's last writes reach the others, but loses their replies. Its successor commits the
 /// writes, so the old leader must neither report them as failed nor submit them again.
+///
+/// `--cut in` stops only the packets to the leader. `--cut reset` then cuts both directions and
+/// resets the connections, so that the replies never arrive.
 fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     let old = script.name_leader("old");
     steps!(
@@ -202,8 +221,7 @@ fn depose_deaf_leader(script: &mut ScriptWriter<'_>) {
     }
 }
 
-/// Kills the leader, and then the voters as soon as an election is won. The old leader returns
-/// first, and asks for votes again.
+/// Writes the interrupted election that the top of this file describes.
 fn interrupt_election(script: &mut ScriptWriter<'_>) {
     let Some(line) = script.service().election_line else {
         return;

@@ -1,10 +1,15 @@
-//! The scenario `last-jobs`: a fault hits the workers, and then no more jobs come. Some queues look
-//! for abandoned jobs only when another job arrives or a worker starts, which a steady load and
-//! later faults would hide.
+//! The scenario `last-jobs`, for job queues: a worker abandons a job, and then no more jobs come.
+//! The queue must hand that job out again. Some queues look for abandoned jobs only when another
+//! job arrives or a worker starts. A steady load and later faults would hide that bug, so this
+//! scenario comes last in a run (`Rank::Last`), and no requests follow it.
 //!
-//! An *attempt* tries the scenario on a system, which a `Layout` describes. It writes the steps of
-//! one round in each of its *turns*. With `Rank::Last`, it comes after all other attempts, and no
-//! requests follow.
+//! There are two ways to make a worker abandon a job:
+//!
+//! 1. `lose_responses` loses the responses that the workers get from the queue's broker. The broker
+//!    then believes that a worker has a job which never arrived.
+//! 2. If no such fault is possible, `kill` kills the workers, and restarts them at once.
+//!
+//! An `Attempt` plays one of these in several rounds, which are called *turns*.
 
 use tribunal_nemesis::FaultKind::{ClientCut, Kill, LostAnswers};
 use tribunal_nemesis::schedule::Targets;
@@ -23,13 +28,14 @@ const LOSS: &str = "25%";
 
 const LOSS_TIME: &str = "2s";
 
-/// The time of the loss in the last turn. A job whose response was lost becomes due again when the
-/// queue's timeout for it ends. The jobs that pile up during the loss must be done by then.
-/// Otherwise they would make the queue look for the lost job, and hide the bug.
+/// The time of the loss in the last turn, which must be short. New jobs pile up during the loss. If
+/// some were still left when the lost job times out, they would make the queue look for that job,
+/// and hide the bug.
 const LAST_LOSS_TIME: &str = "200ms";
 
-/// The time of the last loss if several services are hit, where a monitor may be the first to lose
-/// a response. A worker asks within this time.
+/// The time of the last loss if several services may be workers. One of them may only watch the
+/// queue, and its lost response already satisfies `await effect`. So the loss must go on until a
+/// real worker has asked too.
 const LAST_SHARED_LOSS_TIME: &str = "1s";
 
 /// The wait for a worker's traffic. A worker sends nothing while it runs a job, and jobs of a few
@@ -49,22 +55,23 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     }
 
     // A later attempt would wake up the queue, so a single attempt hits all workers.
-    let mut callers = workers_that(layout, |it| !edges_of(layout, it).is_empty());
-    if let Some((position, _)) = callers.next() {
+    let mut workers = workers_that(layout, |it| !connections_of(layout, it).is_empty());
+    if let Some((position, _)) = workers.next() {
         return Ok(vec![Attempt {
             turns: LOSS_TURNS,
             ..Attempt::new(Rank::Last, position, LostAnswers, lose_responses)
         }]);
     }
 
+    // Otherwise take the workers whose contract allows the kill of one node.
     let victims = workers_that(layout, |it| it.allows(Kill, 1));
     let kills = victims.map(|(position, _)| Attempt::new(Rank::Last, position, Kill, kill));
     layout.require_any(kills.take(1).collect(), Kill)
 }
 
-/// Returns the services that may run jobs and can be hit, with their positions. A worker cannot be
-/// distinguished from a scheduler or a monitor. Without any such service, the workers are where the
-/// jobs arrive.
+/// Returns the services that may run jobs and can be hit, with their positions in
+/// `layout.services`. This is a guess from who calls whom, so it may include a scheduler or a
+/// dashboard.
 fn workers_that(
     layout: &Layout,
     can_be_hit: impl Fn(&ServiceLayout) -> bool,
@@ -80,7 +87,9 @@ fn workers_that(
     workers.into_iter()
 }
 
-fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
+/// Returns the connections of `caller` to other services on which responses may be lost, each as a
+/// target such as `worker->redis`.
+fn connections_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
     let edges = layout
         .edges
         .iter()
@@ -95,8 +104,14 @@ fn edges_of(layout: &Layout, caller: &ServiceLayout) -> Vec<Targets> {
 /// broker.
 fn lose_responses(script: &mut ScriptWriter<'_>) {
     let layout = script.layout;
-    let workers = Vec::from_iter(workers_that(layout, |it| !edges_of(layout, it).is_empty()));
-    let edges = Vec::from_iter(workers.iter().flat_map(|(_, it)| edges_of(layout, it)));
+    let workers = Vec::from_iter(workers_that(layout, |it| {
+        !connections_of(layout, it).is_empty()
+    }));
+    let connections = Vec::from_iter(
+        workers
+            .iter()
+            .flat_map(|(_, it)| connections_of(layout, it)),
+    );
     // With several services, each fault is optional: a scheduler may be silent for minutes.
     let optional = if workers.len() > 1 { " --optional" } else { "" };
 
@@ -104,23 +119,27 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
     // Turns with and without a cut alternate.
     let has_cuts = script.turn % 2 == 1 && script.layout.kinds.contains(&ClientCut);
     if has_cuts {
-        for edge in &edges {
-            steps!(script, "client-cut {edge}{optional}");
+        for connection in &connections {
+            steps!(script, "client-cut {connection}{optional}");
         }
         steps!(script, "hold {CUT_TIME}");
     }
 
     let is_last = script.turn + 1 == LOSS_TURNS;
     let loss = if has_cuts || is_last { "100%" } else { LOSS };
-    for edge in &edges {
-        steps!(script, "lost-answers {edge} --strength {loss}{optional}");
+    for connection in &connections {
+        steps!(
+            script,
+            "lost-answers {connection} --strength {loss}{optional}"
+        );
     }
     if has_cuts {
-        for edge in &edges {
-            steps!(script, "heal client-cut {edge}");
+        for connection in &connections {
+            steps!(script, "heal client-cut {connection}");
         }
     }
 
+    // Wait for the first lost response, and then until the loss has lasted `time`.
     let time = if !is_last {
         LOSS_TIME
     } else if workers.len() > 1 {
@@ -135,6 +154,7 @@ fn lose_responses(script: &mut ScriptWriter<'_>) {
     );
 }
 
+/// Kills one node of each service that may run jobs, just after a job was submitted.
 fn kill(script: &mut ScriptWriter<'_>) {
     // `name_leader` takes any node of the first worker service if that service has no leader.
     let mut victims = vec![script.name_leader("victim")];

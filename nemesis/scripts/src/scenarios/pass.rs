@@ -1,8 +1,21 @@
-//! Plans a *pass*, in which every scenario is tried. Each scenario has one turn before any has two.
+//! Plans the order in which a run plays the built-in scenarios. One *pass* tries each of them.
 //!
-//! An *attempt* tries a scenario at one service or its connections. Each of its *turns* is one
-//! round. It takes `turns` of them, and more until `repeats_for` has passed. Its `Rank` decides
-//! when: `Essential`, `First`, `Walk`, `Basic`, `Further`, `Spare`, `Closing`, and then `Last`.
+//! A scenario consists of *attempts*, each for one service and one variant. An attempt plays
+//! rounds, called *turns*: `turns` of them, and more until `repeats_for` has passed.
+//!
+//! A run may run out of time, so each scenario should have one turn before any has two. The first
+//! turn of a scenario is therefore split off from its attempt, and gets a higher `Rank`. Then
+//! everything is sorted by rank:
+//!
+//! | rank | holds |
+//! |---|---|
+//! | `Essential` | the first turn of `crash` and of `failover` at each service; they find most bugs |
+//! | `First` | the first turn of each other scenario |
+//! | `Walk` | the walk, whose rounds alternate with the others |
+//! | `Basic` | the plainest form of each scenario |
+//! | `Further` | the variants |
+//! | `Spare` | attempts that run only if time is left |
+//! | `Closing`, `Last` | attempts that must come at the end, such as `restart-all` |
 
 use std::time::Duration;
 
@@ -18,6 +31,7 @@ pub struct PlannedAttempt {
     pub attempt: Attempt,
     /// The label that seeds the attempt's random choices, independently of other attempts.
     pub label: String,
+    /// The number of the turn to begin with: 1 if turn 0 was split off, and otherwise 0.
     pub first_turn: usize,
 }
 
@@ -46,13 +60,13 @@ pub fn plan_pass(layout: &Layout, seed: u64, pass: u64) -> Vec<PlannedAttempt> {
     all.retain(|it| it.first_turn < it.attempt.turns || !it.attempt.repeats_for.is_zero());
 
     all.shuffle(&mut stream(seed, &format!("scenarios/round/{pass}")));
-    // A run ends with its first violation, so the plainest cause of a loss should come first.
+    // A bug that loses data shows in many scenarios, and a run ends with its first violation. A
+    // plain crash is the easiest cause to understand, so `crash` leads the basic attempts.
     all.sort_by_key(|it| {
-        let (rank, is_crash) = (
-            it.attempt.rank,
-            it.scenario.essential == Some(Essential::Crash),
-        );
-        (rank, rank == Rank::Basic && !is_crash)
+        let rank = it.attempt.rank;
+        let is_crash = it.scenario.essential == Some(Essential::Crash);
+        let comes_after_crash = rank == Rank::Basic && !is_crash;
+        (rank, comes_after_crash)
     });
     all
 }

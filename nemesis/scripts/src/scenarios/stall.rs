@@ -1,10 +1,19 @@
 //! The scenario `stall`: a dependency stalls beyond the timeouts of its callers, and then processes
 //! what they had sent. For the leader of a cluster, that dependency is its quorum.
 //!
-//! An *attempt* tries the scenario at one service, and writes the steps of one round in each of its
-//! *turns*. Its `Rank` is its priority if time is short: `Basic` comes before `Further`, and then
-//! `Spare`. An *edge* is the set of connections to a service, from another service or from the
-//! clients.
+//! A round for a database looks like this:
+//!
+//! ```text
+//! await open-write                           a client's write is under way
+//! pause db
+//! hold 200ms                                 waits until the pause has lasted this long
+//! await responses --within 5.5s --optional   half of the open requests have ended
+//! hold 2.5s                                  again counted from the start of the pause
+//! ```
+//!
+//! An `Attempt` tries one variant at one service, in rounds that are called *turns*. Its `Rank` is
+//! its priority if time is short: `Basic` comes before `Further`. An *edge* is the set of
+//! connections to a service, from another service or from the clients.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -45,11 +54,13 @@ fn attempts(layout: &Layout) -> Result<Vec<Attempt>, Obstacle> {
     let mut attempts = Vec::new();
     for (position, service) in layout.services.iter().enumerate() {
         let attempt = |rank, script| Attempt::new(rank, position, Pause, script);
-        // True if the quorum can be stalled, which means pausing all nodes but the leader.
-        let has_quorum = service.is_cluster && service.allows(Pause, service.nodes.len() - 1);
-        if has_quorum {
+        let can_pause_all_but_one =
+            service.is_cluster && service.allows(Pause, service.nodes.len() - 1);
+        if can_pause_all_but_one {
             attempts.push(attempt(Rank::Basic, stall_quorum));
-            // A replicated cluster gets a second try of the same script, with a lower rank.
+            // An unreplicated cluster keeps each key on one node, as in two-phase commit. Its nodes
+            // depend on each other for their transactions, so it also gets brief stalls of one
+            // node. A replicated cluster gets a second try of the same script instead.
             attempts.push(if service.is_unreplicated {
                 attempt(Rank::Further, stall_briefly).repeated_for(BRIEF_STALLS_FOR)
             } else {
@@ -97,9 +108,13 @@ fn stall_node(script: &mut ScriptWriter<'_>) {
         steps!(script, "pause {victim}");
     }
 
-    // A *front* is a service between the clients and other services. Its stall is meant to expire
-    // the locks and leases that it holds in those services. Do not wait for its clients to give up,
-    // because an operation with an unknown outcome proves nothing.
+    // Usually, wait until the callers have given up, so that the node processes their requests too
+    // late.
+    //
+    // A *front* is different: it is the one among several services that the clients call. Its stall
+    // is meant to expire the locks and leases that it holds in the other services. The harm shows
+    // in the responses that it sends afterwards. If its clients had given up, their operations
+    // would have unknown outcomes, and prove nothing.
     let is_front = script.sees_requests() && script.layout.is_composed();
     if !is_front {
         steps!(script, "hold {QUEUE_UP_TIME}", "await {CALLERS_GIVE_UP}");
@@ -114,9 +129,12 @@ fn stall_briefly(script: &mut ScriptWriter<'_>) {
     let victim = script.name("victim", "any", &[]);
     let time = Duration::from_millis(script.rng.random_range(BRIEF_STALL_MS));
     steps!(script, "await open-write", "pause {victim}");
+    // This adds `hold {time}`, with less time for a system whose timeouts are short.
     script.outlast_timeouts(time);
 }
 
+/// Cuts the connections to a service until its callers have given up. Their requests arrive after
+/// the heal.
 fn stall_edge(script: &mut ScriptWriter<'_>) {
     let edge = script.edge();
     steps!(

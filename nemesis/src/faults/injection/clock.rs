@@ -1,7 +1,10 @@
-//! Injects the `clock` fault: skews the clocks of nodes, and counts the wrong reads.
+//! Injects the `clock` fault: skews the clocks of nodes, and restores them.
 //!
-//! In `ClockReads`, `told` counts all reads of the time, and `moved` those that returned a wrong
-//! time. A variable named `moved` is the skewed clock of one node.
+//! A preloaded library fakes each node's time of day, and counts how often the node reads it. The
+//! fault has taken effect once a node has read a wrong time.
+//!
+//! `it` is the fault in progress. In its report, `say` adds evidence as text, `fact` adds it as
+//! data, and `because` explains a problem. `mark_unsure` also makes the outcome indeterminate.
 
 use super::*;
 use crate::clock::{ClockReads, FakeClock};
@@ -20,10 +23,24 @@ struct SkewedClock {
     before: ClockReads,
 }
 
+/// The number of times that a node has read its clock, and how many of them returned a wrong time.
+struct ReadCounts {
+    all: u64,
+    wrong: u64,
+}
+
 impl SkewedClock {
     /// Returns whether the node has read a changed time.
     fn was_read(&self) -> bool {
-        self.reads().moved > 0
+        self.counts().wrong > 0
+    }
+
+    fn counts(&self) -> ReadCounts {
+        let reads = self.reads();
+        ReadCounts {
+            all: reads.told,
+            wrong: reads.moved,
+        }
     }
 
     /// Returns the reads since the fault claimed the clock.
@@ -43,10 +60,13 @@ pub(super) async fn inject(
         return Err("no target's clock could be changed".into());
     }
 
-    let nodes: Vec<Node> = clocks.iter().map(|moved| moved.node).collect();
+    let nodes: Vec<Node> = clocks
+        .iter()
+        .map(|skewed_clock| skewed_clock.node)
+        .collect();
     it.begin(&nodes);
-    for moved in &clocks {
-        set_clock(it, moved, Some(change));
+    for skewed_clock in &clocks {
+        set_clock(it, skewed_clock, Some(change));
     }
     await_skewed_reads(it, &clocks).await;
     it.took_effect(clocks.iter().any(SkewedClock::was_read));
@@ -57,12 +77,12 @@ pub(super) async fn inject(
 
     it.begin_heal();
     let mut healed = true;
-    for moved in &clocks {
-        healed &= set_clock(it, moved, None);
+    for skewed_clock in &clocks {
+        healed &= set_clock(it, skewed_clock, None);
     }
     report_reads(it, &clocks);
-    for moved in &clocks {
-        healed &= verify_heal(it, moved).await;
+    for skewed_clock in &clocks {
+        healed &= verify_heal(it, skewed_clock).await;
     }
     // Release the clocks for other faults.
     core.lock().skewed.retain(|node| !nodes.contains(node));
@@ -76,9 +96,9 @@ async fn await_skewed_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
         && Instant::now() < it.heal_at
         && !core.is_stopping()
     {
-        for moved in clocks {
+        for skewed_clock in clocks {
             // The request makes the node read its clock.
-            let _ = within(POLL_INTERVAL, it.cluster().time_of_day(moved.node)).await;
+            let _ = within(POLL_INTERVAL, it.cluster().time_of_day(skewed_clock.node)).await;
         }
         let next_poll = it.heal_at.min(Instant::now() + POLL_INTERVAL);
         core.until(next_poll).await;
@@ -107,10 +127,14 @@ fn claim_clocks(it: &mut Injection<'_>, nodes: &[Node]) -> Vec<SkewedClock> {
 }
 
 /// Applies `change`, or restores the true time if it is `None`. Returns whether that succeeded.
-fn set_clock(it: &mut Injection<'_>, moved: &SkewedClock, change: Option<ClockChange>) -> bool {
-    let set = moved.clock.set(change);
+fn set_clock(
+    it: &mut Injection<'_>,
+    skewed_clock: &SkewedClock,
+    change: Option<ClockChange>,
+) -> bool {
+    let set = skewed_clock.clock.set(change);
     if let Err(error) = &set {
-        let name = node_name(moved.node);
+        let name = node_name(skewed_clock.node);
         it.mark_unsure(format!("the clock of {name} could not be set: {error}"));
     }
     set.is_ok()
@@ -121,8 +145,8 @@ fn set_clock(it: &mut Injection<'_>, moved: &SkewedClock, change: Option<ClockCh
 async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
     for SkewedClock { node, .. } in clocks {
         let time = it.cluster().time_of_day(*node);
-        // `limits.leader` is the time limit for any quick request to a node.
-        if let Some(Some(shown)) = within(it.core.limits.leader, time).await {
+        let quick_request_limit = it.core.limits.leader;
+        if let Some(Some(shown)) = within(quick_request_limit, time).await {
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             let now = now.unwrap_or_default().as_millis() as i64;
             let ahead = shown.as_millis() as i64 - now;
@@ -135,10 +159,15 @@ async fn report_offsets(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
 
 /// Reports how often each process read a wrong time.
 fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
-    let mut readers = Vec::new();
-    for moved in clocks {
-        let (name, ClockReads { moved, by, .. }) = (node_name(moved.node), moved.reads());
-        let processes = match by.len() {
+    let mut wrong_reads_by_node = Vec::new();
+    for skewed_clock in clocks {
+        let name = node_name(skewed_clock.node);
+        let ClockReads {
+            moved: wrong_reads,
+            by: by_process,
+            ..
+        } = skewed_clock.reads();
+        let processes = match by_process.len() {
             0 => {
                 it.because(format!("no process of {name} read the time"));
                 continue;
@@ -147,37 +176,39 @@ fn report_reads(it: &mut Injection<'_>, clocks: &[SkewedClock]) {
             several => format!("{several} processes"),
         };
         it.say(format!(
-            "{processes} of {name} read a wrong time ({moved}x)"
+            "{processes} of {name} read a wrong time ({wrong_reads}x)"
         ));
-        let by = by.into_iter();
-        let by = by.map(|(process, count)| (process.to_string(), Value::Int(count as i64)));
-        readers.push((name, Value::Map(by.collect())));
+        let counts = by_process.into_iter();
+        let counts = counts.map(|(process, count)| (process.to_string(), Value::Int(count as i64)));
+        wrong_reads_by_node.push((name, Value::Map(counts.collect())));
     }
-    // The fact `told` has the number of wrong reads, by node and process.
-    it.fact("told", Value::Map(readers.into_iter().collect()));
+    it.fact(
+        "told",
+        Value::Map(wrong_reads_by_node.into_iter().collect()),
+    );
 }
 
 /// Waits until a node reads the time again, and gets only the correct time. Returns whether the
 /// clock counts as healed.
-async fn verify_heal(it: &mut Injection<'_>, moved: &SkewedClock) -> bool {
+async fn verify_heal(it: &mut Injection<'_>, skewed_clock: &SkewedClock) -> bool {
     let deadline = Instant::now() + HEAL_TIMEOUT;
-    let mut before = moved.reads();
+    let mut before = skewed_clock.counts();
     while Instant::now() < deadline {
         // This makes the node read its clock, if it can tell the time.
-        let _ = within(HEAL_TIMEOUT, it.cluster().time_of_day(moved.node)).await;
-        let now = moved.reads();
-        if now.moved > before.moved {
+        let _ = within(HEAL_TIMEOUT, it.cluster().time_of_day(skewed_clock.node)).await;
+        let now = skewed_clock.counts();
+        if now.wrong > before.wrong {
             // A process may have started this read before the heal.
             before = now;
-        } else if now.told > before.told {
+        } else if now.all > before.all {
             return true;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     // A node that has not read its clock at all counts as healed.
-    let is_right = moved.reads().moved == before.moved;
+    let is_right = skewed_clock.counts().wrong == before.wrong;
     if !is_right {
-        let name = node_name(moved.node);
+        let name = node_name(skewed_clock.node);
         it.because(format!("{name} still reads a wrong time"));
     }
     is_right

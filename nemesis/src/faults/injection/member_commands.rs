@@ -1,15 +1,16 @@
-//! Removes a member of a third-party system with the system's own commands, and adds it again as a
-//! new member.
+//! Injects the fault `membership` into a third-party system: removes a member with the system's own
+//! commands, and adds it again as a new member.
 //!
 //! ```text
-//!   remove ── its time ── kill, empty its folder ── add ── start, until it has joined
+//!   remove ── wait for the fault's length ── kill, empty its folder ── add ── start until it joins
 //! ```
 //!
 //! A command that failed may still have taken effect. So each command is repeated until it
 //! succeeds, and the node loses its data only when it is known to be removed.
 //!
 //! The result is `Ok(true)` if the heal was verified, `Ok(false)` if not, and an error if the fault
-//! was skipped.
+//! was skipped. `it.say`, `it.fact` and `it.because` add text, data and problems to the fault's
+//! report.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -45,8 +46,8 @@ pub(super) async fn inject(
     }
     // The node is removed, so the fault has had its effect.
     it.took_effect(true);
-    // `repeat` has marked this fault as one that only waits for its nodes. Undo that, so that other
-    // faults count it as active.
+    // After a failed attempt, `repeat` has put this fault into `answering`, the set of faults that
+    // only wait. The node now stays removed, so other faults must count this one as active again.
     core.lock().answering.remove(&id);
     core.until(it.timing.heal_at()).await;
 
@@ -118,8 +119,9 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
                 core.timed(processes.restart_may_exit(node)).await?;
             }
             changes.has_joined(node).await?;
-            // The node has joined, so from now on an exit is unexpected.
-            let watched = processes.expect_exit(node, None);
+            // The node has joined, so from now on an exit counts as a crash.
+            let no_exit = None;
+            let watched = processes.expect_exit(node, no_exit);
             watched.map_err(|error| error.to_string())
         })
     };
@@ -142,7 +144,8 @@ async fn start_and_join(it: &mut Injection<'_>, changes: &dyn MemberChanges, nod
 }
 
 /// Repeats an attempt until it succeeds or the time limit passes. The limit starts again as long as
-/// other faults are active.
+/// other faults are active, since they may be why it fails. A failure also marks the fault `id` as
+/// only waiting, so that two waiting faults do not extend each other's limits forever.
 async fn repeat<'a, T>(
     core: &NemesisCore,
     id: u64,
@@ -155,7 +158,7 @@ async fn repeat<'a, T>(
             Ok(done) => return Ok(done),
             Err(why) => why,
         };
-        if core.has_other_faults(id) {
+        if core.mark_waiting_and_check_others(id) {
             deadline = Instant::now() + limit;
         }
         if Instant::now() >= deadline {

@@ -5,6 +5,14 @@
 //!   watch the syncs ──> the n-th begins ── kill ── drop the unsynced writes ── restart
 //!                  '──> half of the time is over ──^
 //! ```
+//!
+//! The harness intercepts the nodes' file calls, and *holds* the fatal one: the node stays blocked
+//! in it until the kill.
+//!
+//! A fault with a trigger point (`it.plan.after`) gets here while its node is already held at that
+//! point. If the point is a write, the power fails in that write, unless the fault names a later
+//! sync. If it is a creation, rename or deletion, the node is usually in the middle of a snapshot
+//! or a compaction, and the power fails at a later sync.
 
 use std::sync::Arc;
 
@@ -21,17 +29,18 @@ use crate::schedule::TriggerEvent;
 /// The maximum number of lost files that the report names.
 const SHOWN_MAX: usize = 3;
 
-/// The time to wait for the *marker*, a client's write that is sent while the node is held in a
-/// snapshot or a compaction. A node that has not acknowledged it by then presumably blocks writes
-/// until that work is done, as it should.
+/// The time to wait for the response to the write of `write_during_name_change`. A node that has
+/// not responded by then presumably blocks writes until its snapshot or compaction is done, as it
+/// should.
 const MARKER_WITHIN: Duration = Duration::from_millis(50);
 
 /// The time between holding the call and cutting the power, in which the node's kernel sends its
 /// delayed TCP acknowledgements. They take 40 ms on Linux.
 ///
-/// This makes the fault harder for callers. A caller whose request was acknowledged does not
-/// retransmit it, and so gets no reset after the restart. Only its own timeout can free it.
-const ACKNOWLEDGED_WITHIN: Duration = Duration::from_millis(60);
+/// This makes the fault harder for callers. Without the acknowledgement, a caller's kernel would
+/// retransmit the request, and get a reset after the restart. With it, the connection stays silent,
+/// and only the caller's own timeout can free it.
+const TCP_ACKS_WITHIN: Duration = Duration::from_millis(60);
 
 pub(super) async fn inject(
     it: &mut Injection<'_>,
@@ -86,18 +95,18 @@ pub(super) async fn inject(
     Ok(it.restart(&nodes).await)
 }
 
-/// Writes a marker if the fault was triggered by a change of file names. The node is then held in
-/// the middle of a snapshot or a compaction, and a write that it accepts at that point is the
-/// easiest to lose.
+/// Lets a client write a *marker*, a key that no later write touches, if the node is held at a
+/// creation, rename or deletion. A write that a node accepts in the middle of a snapshot or a
+/// compaction is the easiest to lose.
 async fn write_during_name_change(it: &mut Injection<'_>) {
     if it.plan.after.is_some_and(TriggerEvent::changes_names)
         && let Some(writing) = it.cluster().write_marker()
     {
         let mut writing = tokio::spawn(writing);
         if within(MARKER_WITHIN, &mut writing).await.is_none() {
-            // The write is blocked. Let it finish in the background: `reads` holds the client
-            // requests that the fault awaits after its heal.
-            it.reads.push(writing);
+            // The write is blocked. Let it finish in the background, and await it after the heal.
+            let unfinished_requests = &mut it.reads;
+            unfinished_requests.push(writing);
         }
     }
 }
@@ -117,9 +126,10 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
         // any file.
         calls.file = None;
     }
+    // After so many calls have passed, the next never completes.
+    let passing_calls = ordinal - 1;
     for (_, disk) in disks {
-        // Let `ordinal - 1` calls pass, and hold the next.
-        disk.set(DiskRule::Never(ordinal - 1), calls.clone());
+        disk.set(DiskRule::Never(passing_calls), calls.clone());
     }
 
     let now = Instant::now();
@@ -133,7 +143,7 @@ async fn await_call(it: &Injection<'_>, disks: &NodeDisks, options: PowerLossOpt
     // With several targets, the other nodes would use a long wait to sync the data that they are
     // meant to lose. So wait only as long as a sync takes.
     let wait = if disks.len() == 1 {
-        ACKNOWLEDGED_WITHIN
+        TCP_ACKS_WITHIN
     } else {
         SYNC_TIME
     };
@@ -202,7 +212,7 @@ fn report_loss(it: &mut Injection<'_>, name: &str, loss: DiskLoss) -> bool {
         (_, 0) => it.say(format!("{name}: {}", shown.join(", "))),
         (_, more) => it.say(format!("{name}: {}, and {more} more", shown.join(", "))),
     }
-    let all = lost.iter().map(|it| Value::from(&**it)).collect();
+    let all = lost.iter().map(|text| Value::from(&**text)).collect();
     it.fact(&format!("{name}_lost"), Value::List(all));
 
     let Some(why) = loss.untested else {

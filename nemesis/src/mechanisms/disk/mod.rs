@@ -9,6 +9,14 @@
 //!   node ── fsync? ──> FaultyDisk ── by its rule ──> go on │ fail │ later │ never
 //!                                                      '──> CallRecorder
 //! ```
+//!
+//! Faults act on a `FaultyDisk` in two ways:
+//!
+//! - A disk fault sets its `DiskRule`, which decides the outcome of calls. A power loss sets
+//!   `Never`, so that the node hangs in a sync until it is killed.
+//! - Any fault can have a call as its trigger point, as in `pause n1 --after write:3`. It then
+//!   *holds* that call back (`HeldCall`) until the fault is in place. Unlike with `Never`, the call
+//!   goes on afterwards, and follows the rule like any other.
 
 // Only Linux intercepts calls.
 #![cfg_attr(not(target_os = "linux"), allow(dead_code))]
@@ -48,7 +56,7 @@ use crate::vocabulary::{DiskCall, FileAction};
 /// The treatment of a node's intercepted calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DiskRule {
-    /// Calls are simply done, as without any fault.
+    /// No fault: calls are simply done.
     #[default]
     Done,
     /// This many calls pass. Later calls never begin, because the node will be killed there.
@@ -148,7 +156,8 @@ struct DiskState {
     matched: u64,
     /// The number of calls that were failed, delayed or blocked since the rule was set.
     affected: u64,
-    /// The error of the last [`DiskRule::Fail`]. It stays in place while a power loss is coming.
+    /// The error of the last [`DiskRule::Fail`]. It is kept apart from `rule`, because a power loss
+    /// may set `Never` during a disk error. Calls must keep failing until the node dies.
     error: Option<CallError>,
     /// The number of calls that have failed with `error`.
     failed: u64,
@@ -277,7 +286,7 @@ impl FaultyDisk {
                 });
                 state.failed = 0;
             }
-            // A pending error stays in place while the power loss is coming.
+            // A power loss does not end an earlier disk error.
             DiskRule::Never(_) => {}
             DiskRule::Done | DiskRule::Late(_) => state.error = None,
         }
@@ -353,21 +362,32 @@ impl FaultyDisk {
     }
 
     /// Decides on a request for io_uring or Linux AIO, whose writes cannot be intercepted. Most
-    /// programs use plain calls if it fails. `is_optional` is true if the program is known to do
+    /// programs use plain calls if it fails. `has_fallback` is true if the program is known to do
     /// so.
-    fn answer_async_setup(&self, is_optional: bool) -> CallReply {
-        // There are three cases. A full recording would miss writes, so it always refuses. Another
-        // disk allows the call if the refusal was withdrawn, or if it records nothing and the
-        // program may need the call. Otherwise it refuses, and notes that if the program may need
-        // the call.
+    fn answer_async_setup(&self, has_fallback: bool) -> CallReply {
+        let refuse = CallReply::Fail(libc::ENOSYS);
+
+        // `tribunal crashes` needs every write, so it always refuses.
         if let Some(recorder) = self.recorder() {
             recorder.lock().note_refusal();
-        } else if self.unseen().is_some() || self.recorded.is_none() && !is_optional {
-            return CallReply::Continue;
-        } else if !is_optional {
-            self.lock().async_io = AsyncIo::Refused;
+            return refuse;
         }
-        CallReply::Fail(libc::ENOSYS)
+        // The node did not start after an earlier refusal.
+        if self.lock().async_io == AsyncIo::Allowed {
+            return CallReply::Continue;
+        }
+        if has_fallback {
+            return refuse;
+        }
+
+        // The program may need the call. Risk a refusal only for the account of a power loss, and
+        // note it, so that it can be withdrawn.
+        let keeps_account = self.recorded.is_some();
+        if !keeps_account {
+            return CallReply::Continue;
+        }
+        self.lock().async_io = AsyncIo::Refused;
+        refuse
     }
 
     /// Waits until a process has reached the call that must not begin.
@@ -425,13 +445,14 @@ impl FaultyDisk {
 
     /// Returns whether any fault or count depends on the kind of a call, which takes time to find
     /// out.
-    fn is_choosing_calls(&self) -> bool {
+    fn needs_decoding(&self) -> bool {
         let state = self.lock();
         self.tally.is_some() || state.rule != DiskRule::Done || !state.awaited.is_empty()
     }
 
-    /// Counts a change of names, and returns whether a fault holds it back.
-    fn is_awaited(&self, change: &NameChange) -> bool {
+    /// Counts a creation, rename or deletion, and returns whether a fault holds it back as its
+    /// trigger point.
+    fn count_and_hold(&self, change: &NameChange) -> bool {
         self.add_to_tally(change.action, || Some(change.path.clone()));
         let mut state = self.lock();
         state.count_call(|calls| calls.include(change, &self.data))

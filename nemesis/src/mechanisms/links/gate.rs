@@ -1,5 +1,17 @@
 //! The gate of a link, through which the link's proxy writes all data. The gate cuts the link, and
-//! counts the data that it holds back.
+//! counts the data that a cut stops. A partition uses those counts as evidence of its effect, and
+//! to verify its heal.
+//!
+//! No data passes under any cut. The kinds differ in what the proxy does with it:
+//!
+//! | cut | the data |
+//! |---|---|
+//! | `Hold`, `Out`, `In` | waits until the heal |
+//! | `Reset` | is lost: connections are reset, and whole messages are dropped |
+//! | `Mute`, `Deaf` | is lost; these cut only the links from a target, or only those to it |
+//!
+//! The fault `held-links` is not a cut. It delays single connections now and then, and only its
+//! delays are called *holds* here.
 //!
 //! Cuts are counted, so several faults can cut the same link and heal it separately. Writers hold
 //! the lock of the cuts for reading ([`LinkGate::pass`]) and new cuts take it for writing, so no
@@ -24,8 +36,7 @@ use crate::vocabulary::Cut;
 /// The time that a healthy node may take to read its data.
 const READ_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// The cuts, holds and counters that all connections of one link share. `holds` belongs to the
-/// fault `held-links`, which delays single connections for a while. It is not the cut `Cut::Hold`.
+/// The cuts, holds and counters that all connections of one link share.
 #[derive(Debug)]
 pub(super) struct LinkGate {
     pub cuts: watch::Sender<CutCounts>,
@@ -37,7 +48,8 @@ pub(super) struct LinkGate {
     pub messages: Option<MessageLink>,
     pub holds: watch::Sender<LinkHolds>,
     hold_rng: Mutex<ChaCha8Rng>,
-    /// The time at which data last came from the node that connects.
+    /// The time at which data last came from the node that connects. This and the next field are
+    /// for the step `await send`, which waits until a node has sent something to a peer.
     pub last_request: Mutex<Option<Instant>>,
     /// The time at which data last came from the node that accepts.
     pub last_response: Mutex<Option<Instant>>,
@@ -46,7 +58,8 @@ pub(super) struct LinkGate {
 /// The number of active cuts of each kind on one link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::mechanisms) struct CutCounts {
-    holds: u32,
+    /// The cuts under which data waits.
+    stops: u32,
     resets: u32,
     mutes: u32,
     /// The number of reset cuts so far. Connections that are older than such a cut must end even
@@ -57,7 +70,7 @@ pub(in crate::mechanisms) struct CutCounts {
 impl CutCounts {
     /// Returns the strongest active cut, if any.
     pub fn strongest(&self) -> Option<Cut> {
-        match (self.resets, self.holds, self.mutes) {
+        match (self.resets, self.stops, self.mutes) {
             (1.., ..) => Some(Cut::Reset),
             (0, 1.., _) => Some(Cut::Hold),
             (0, 0, 1..) => Some(Cut::Mute),
@@ -79,14 +92,14 @@ impl CutCounts {
     }
 
     pub fn heal_all(&mut self) {
-        (self.holds, self.resets, self.mutes) = (0, 0, 0);
+        (self.stops, self.resets, self.mutes) = (0, 0, 0);
     }
 
     fn count(&mut self, how: Cut) -> &mut u32 {
         match how {
             // `Out` and `In` stop everything on a link, as `Hold` does. They differ only in which
             // links get cut.
-            Cut::Hold | Cut::Out | Cut::In => &mut self.holds,
+            Cut::Hold | Cut::Out | Cut::In => &mut self.stops,
             Cut::Reset => &mut self.resets,
             Cut::Mute | Cut::Deaf => &mut self.mutes,
         }
@@ -109,7 +122,7 @@ impl LinkGate {
     }
 
     /// Notes in `last_sent`, which is `last_request` or `last_response`, that a node has sent data.
-    /// Data for a cut link does not count.
+    /// Data for a cut link does not count, because it does not reach the peer.
     pub fn note_sent(&self, last_sent: &Mutex<Option<Instant>>) {
         if self.cut().is_none() {
             *last_sent.lock() = Some(Instant::now());
@@ -119,9 +132,10 @@ impl LinkGate {
     /// Returns the time until which the next data of a stream must wait, if the link holds it.
     pub fn decide_hold(&self, stream: &mut StreamHold) -> Option<Instant> {
         let mut end = None;
+        // `send_if_modified` only serves to get mutable access here.
         self.holds.send_if_modified(|holds| {
             end = holds.decide(stream, Instant::now(), &mut self.hold_rng.lock());
-            // Wake no waiting stream, because streams wait only for the heal.
+            // Notify nobody. Streams watch this channel only for the heal of the fault.
             false
         });
         end
@@ -136,7 +150,8 @@ impl LinkGate {
         }
     }
 
-    /// Returns the faults on single messages, if the link carries messages.
+    /// Returns the faults on single messages, such as `delay` and `loss`, if the link carries whole
+    /// messages.
     pub fn netem(&self) -> Option<MutexGuard<'_, Netem>> {
         Some(self.messages.as_ref()?.netem.lock())
     }
@@ -169,8 +184,8 @@ impl LinkGate {
         probes.remove(&port).filter(|answer| !answer.is_closed())
     }
 
-    /// Waits up to `limit` for the held data to be released, and then briefly for the node to read
-    /// it.
+    /// After a heal, waits up to `limit` for the stopped data to be released, and then briefly for
+    /// the node to read it.
     pub async fn settled(&self, limit: Duration) -> DrainResult {
         let mut counters = self.counters.subscribe();
         let empty = async {
@@ -199,7 +214,7 @@ impl LinkGate {
 /// One buffer's share of the link's counts of waiting bytes. The bytes no longer count once this is
 /// dropped.
 #[derive(Debug)]
-pub(super) struct HeldBytes {
+pub(super) struct ByteLedger {
     gate: Arc<LinkGate>,
     /// The bytes that wait for a heal.
     held: u64,
@@ -209,9 +224,9 @@ pub(super) struct HeldBytes {
     waits: bool,
 }
 
-impl HeldBytes {
+impl ByteLedger {
     pub fn new(gate: &Arc<LinkGate>) -> Self {
-        HeldBytes {
+        ByteLedger {
             gate: Arc::clone(gate),
             held: 0,
             blocked: 0,
@@ -219,6 +234,7 @@ impl HeldBytes {
         }
     }
 
+    /// Records that a cut stops this buffer. `bytes` is the total in the buffer, not an increment.
     pub fn hold(&mut self, bytes: usize) {
         let (held, was_held) = (bytes as u64, self.held);
         let begins = !std::mem::replace(&mut self.waits, true);
@@ -228,12 +244,13 @@ impl HeldBytes {
         });
     }
 
-    /// Records that the link is open, so that the held bytes now wait for the receiver.
+    /// Records that the link is open, so that the stopped bytes now wait for the receiver.
     pub fn block(&mut self) {
         self.waits = false;
         self.set(0, self.held + self.blocked, |_| {});
     }
 
+    /// Records that so many bytes have left the buffer.
     pub fn forward(&mut self, bytes: usize) {
         self.waits = false;
         let left = (self.held + self.blocked).saturating_sub(bytes as u64);
@@ -248,19 +265,19 @@ impl HeldBytes {
     }
 
     fn set(&mut self, held: u64, blocked: u64, count: impl FnOnce(&mut Counters)) {
-        let before = (self.held, self.blocked);
+        let (was_held, was_blocked) = (self.held, self.blocked);
         (self.held, self.blocked) = (held, blocked);
         self.gate.counters.send_if_modified(|counters| {
             count(counters);
-            counters.bytes_held_now = counters.bytes_held_now - before.0 + held;
-            counters.bytes_blocked_now = counters.bytes_blocked_now - before.1 + blocked;
+            counters.bytes_held_now = counters.bytes_held_now - was_held + held;
+            counters.bytes_blocked_now = counters.bytes_blocked_now - was_blocked + blocked;
             // Notify only if the waiting bytes have changed. No task waits for the other counters.
-            before != (held, blocked)
+            (was_held, was_blocked) != (held, blocked)
         });
     }
 }
 
-impl Drop for HeldBytes {
+impl Drop for ByteLedger {
     fn drop(&mut self) {
         self.set(0, 0, |_| {});
     }

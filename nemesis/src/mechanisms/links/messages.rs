@@ -4,7 +4,8 @@
 //! The *gate* of a link is the state that its connections share: it knows the cuts, and lets data
 //! pass only while there is none.
 //!
-//! A cut never stops the sender: its messages are read, and then wait or are lost.
+//! A cut never stops the sender: its messages are still read. Under `Cut::Hold`, which here also
+//! stands for `Out` and `In`, they wait for the heal. Under any other cut, they are lost.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -25,7 +26,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep_until, timeout};
 
 use super::Link;
-use super::gate::{HeldBytes, LinkGate};
+use super::gate::{ByteLedger, LinkGate};
 use crate::mechanisms::holds::StreamHold;
 use crate::mechanisms::packet_faults::Netem;
 use crate::vocabulary::Cut;
@@ -124,22 +125,22 @@ impl MessageLink {
         let mut waiting: BinaryHeap<Reverse<QueuedLine>> = BinaryHeap::new();
         let mut number = 0;
         let mut is_open = true;
-        // Keeps the link's counters of the bytes that wait for a heal (`hold`), wait for the
-        // receiver (`block`), or have passed (`forward`).
-        let mut ledger = HeldBytes::new(gate);
+        // The link counts the bytes that wait for a heal (`hold`), wait for the receiver (`block`),
+        // or have passed (`forward`). A partition takes these counts as evidence of its effect and
+        // its heal.
+        let mut ledger = ByteLedger::new(gate);
         let mut server = None;
-        // The state of the fault `held-links`, which delays this connection now and then. It is
-        // separate from the cut `Cut::Hold`.
-        let mut hold = StreamHold::default();
-        let mut held_until = None;
+        // The fault `held-links` delays this connection now and then, without any cut.
+        let mut delays = StreamHold::default();
+        let mut delayed_until = None;
 
         while is_open || !waiting.is_empty() {
             // Yield now and then. In a flood, the next message is always ready, and clients would
             // never get their turn.
             tokio::task::coop::consume_budget().await;
 
-            let is_held = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
-            if is_held {
+            let waits_for_heal = gate.cut() == Some(Cut::Hold) && !waiting.is_empty();
+            if waits_for_heal {
                 ledger.hold(waiting.iter().map(|Reverse(it)| it.bytes.len()).sum());
             }
             let due = waiting.peek().map(|Reverse(it)| it.due);
@@ -149,26 +150,28 @@ impl MessageLink {
                 if let Some(due) = due.filter(|due| *due > Instant::now()) {
                     sleep_until(due.into()).await;
                 }
-                if let Some(end) = held_until.filter(|end| *end > Instant::now()) {
+                if let Some(end) = delayed_until.filter(|end| *end > Instant::now()) {
                     gate.await_release(end).await;
                 }
             };
 
             tokio::select! {
                 biased;
-                () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if is_held => ledger.block(),
-                () = is_due, if !is_held && due.is_some() => {
+                () = gate.until(|cuts| cuts.strongest() != Some(Cut::Hold)), if waits_for_heal => ledger.block(),
+                () = is_due, if !waits_for_heal && due.is_some() => {
                     let Some(Reverse(queued)) = waiting.pop() else { continue };
                     let arrives = deliver(&mut server, target, gate, &queued.bytes).await;
-                    // A hold began just before the delivery, so keep the message.
+                    // This cut began just before the delivery, so keep the message.
                     if !arrives && gate.cut() == Some(Cut::Hold) {
                         waiting.push(Reverse(queued));
                         continue;
                     }
                     ledger.forward(queued.bytes.len());
                     if !arrives && gate.cut().is_some() {
-                        // Count the lost message as stopped by the cut, although it does not wait.
-                        HeldBytes::new(gate).hold(queued.bytes.len());
+                        // Count the lost message as evidence of the cut. The temporary ledger adds
+                        // it to the total, and its drop takes it out of the bytes that are waiting
+                        // now.
+                        ByteLedger::new(gate).hold(queued.bytes.len());
                     }
                     self.journal.record(self.link, &queued, arrives);
                 }
@@ -177,10 +180,10 @@ impl MessageLink {
                     is_open = read.is_ok() && line.ends_with(b"\n");
                     let bytes = std::mem::take(&mut line);
                     if is_open {
-                        // All messages come from the node that connects, which the gate calls the
-                        // requesting side.
+                        // Note the time for the step `await send`. All messages come from the node
+                        // that connects, which the gate calls the requesting side.
                         gate.note_sent(&gate.last_request);
-                        held_until = held_until.max(gate.decide_hold(&mut hold));
+                        delayed_until = delayed_until.max(gate.decide_hold(&mut delays));
                         self.enqueue(bytes, &mut number, &mut waiting);
                     }
                 }

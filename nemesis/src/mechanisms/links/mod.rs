@@ -11,14 +11,18 @@
 //!                                        reset: connections are reset
 //! ```
 //!
+//! If the nodes' messages are lines, a proxy can carry them one by one (`Links::of_messages`).
+//! Faults such as `delay` and `loss` then work too, on whole messages.
+//!
 //! Invariants:
+//!
 //! - No byte is ever missing from a stream: it passes, waits, or its whole connection ends.
 //! - After a cut has returned, no byte passes until the heal, because writes need the gate's lock.
 //! - A held stream fills at most one buffer per direction. Then the kernel blocks the sender.
 //!
 //! Packet filters would be worse. If they drop packets in one direction, a TCP connection also
-//! stops in the other one, and after the heal the kernel's retransmission timer keeps the stream
-//! silent for another half of the cut's length.
+//! stops in the other one. And TCP doubles its retransmission timeout with each loss, so a stream
+//! would stay silent after the heal, for about another half of the cut's length.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -309,17 +313,27 @@ impl Network for Links {
         }
     }
 
-    /// Begins a fault on the link's traffic, or ends it if `level` is `None`.
-    fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
+    /// Begins a fault that changes the traffic on an open link, such as `delay`, or ends it if
+    /// `strength` is `None`.
+    fn treat(
+        &self,
+        link: Link,
+        kind: FaultKind,
+        strength: Option<Strength>,
+    ) -> Result<(), LinkError> {
         let gate = self.gate(link)?;
-        if how == FaultKind::HELD_LINKS {
-            gate.holds.send_modify(|holds| holds.set(level));
+        // `held-links` delays single connections now and then, which any proxy can do. Unlike
+        // `Cut::Hold`, it never stops the whole link.
+        if kind == FaultKind::HELD_LINKS {
+            gate.holds.send_modify(|holds| holds.set(strength));
             return Ok(());
         }
 
+        // The other kinds are made for packets. A proxy applies them to whole messages instead, and
+        // so cannot offer them for a stream of bytes. `corrupt` exists only for real packets.
         match gate.netem() {
-            Some(mut netem) if how != FaultKind::Corrupt => {
-                netem.set(how, level);
+            Some(mut message_faults) if kind != FaultKind::Corrupt => {
+                message_faults.set(kind, strength);
                 Ok(())
             }
             _ => Err(LinkError::NotPossible { link }),

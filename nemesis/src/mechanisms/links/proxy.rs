@@ -4,8 +4,8 @@
 //!
 //! ```text
 //!   accepted --open--> dialled --> both directions pumped --> both ended
-//!      |  held: waits; a dialler that gives up meanwhile is forgotten,
-//!      |        as if its connection had never been made
+//!      |  cut: waits; a dialler that gives up meanwhile is forgotten,
+//!      |       as if its connection had never been made
 //!      '--reset, at any point: both sides see a reset
 //! ```
 
@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tribunal_adapter::fd_exhaustion::track_fds;
 
-use super::gate::{CutCounts, HeldBytes, LinkGate};
+use super::gate::{ByteLedger, CutCounts, LinkGate};
 use super::probe;
 use crate::mechanisms::BoxFuture;
 use crate::mechanisms::holds::StreamHold;
@@ -58,7 +58,8 @@ async fn relay(mut client: TcpStream, from: SocketAddr, target: SocketAddr, gate
     if let Some(answer) = gate.take_probe(from.port()) {
         return probe::answer(client, target, &gate, answer).await;
     }
-    // A link of whole messages forwards them line by line, so that faults can hit single messages.
+    // If the system's messages are lines, as Maelstrom's are, forward them one by one, so that
+    // faults can hit single messages.
     if let Some(messages) = &gate.messages {
         return messages.carry(client, target, &gate).await;
     }
@@ -94,13 +95,13 @@ async fn connect_and_pump(
     let server = server.insert(dial(client, &mut early, target, gate).await?);
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let (client_out, client_in) = client.split();
-    let (server_out, server_in) = server.split();
+    let (from_client, to_client) = client.split();
+    let (from_server, to_server) = server.split();
     let pumped = tokio::try_join!(
-        pump(client_out, server_in, early, gate, &gate.last_request),
+        pump(from_client, to_server, early, gate, &gate.last_request),
         pump(
-            server_out,
-            client_in,
+            from_server,
+            to_client,
             PumpBuffer::new(gate),
             gate,
             &gate.last_response
@@ -150,7 +151,7 @@ async fn pump(
     gate: &LinkGate,
     last_sent: &Mutex<Option<Instant>>,
 ) -> io::Result<()> {
-    let mut hold = StreamHold::default();
+    let mut delays = StreamHold::default();
     loop {
         if buffer.filled().is_empty() {
             (buffer.start, buffer.end) = (0, from.read(&mut buffer.bytes).await?);
@@ -162,7 +163,7 @@ async fn pump(
             gate.note_sent(last_sent);
             // The fault `held-links` may delay this stream for a while, without any cut. Later data
             // waits in the kernel meanwhile, and so keeps its order.
-            if let Some(end) = gate.decide_hold(&mut hold) {
+            if let Some(end) = gate.decide_hold(&mut delays) {
                 gate.await_release(end).await;
             }
         }
@@ -198,7 +199,10 @@ struct PumpBuffer {
     bytes: Box<[u8]>,
     start: usize,
     end: usize,
-    ledger: HeldBytes,
+    /// Tells the link's counters whether this data waits for a heal (`hold`), waits for the
+    /// receiver to read (`block`), or has passed (`forward`). A partition takes those counters as
+    /// evidence of its effect and its heal.
+    ledger: ByteLedger,
 }
 
 impl PumpBuffer {
@@ -207,7 +211,7 @@ impl PumpBuffer {
             bytes: vec![0; BUFFER_BYTES].into_boxed_slice(),
             start: 0,
             end: 0,
-            ledger: HeldBytes::new(gate),
+            ledger: ByteLedger::new(gate),
         }
     }
 
@@ -215,7 +219,8 @@ impl PumpBuffer {
         &self.bytes[self.start..self.end]
     }
 
-    /// Buffers data of a waiting connection as held. Returns only when the client gives up.
+    /// Buffers the data of a new connection that waits for a heal. Returns only when the client
+    /// gives up.
     async fn fill(&mut self, client: &mut TcpStream) -> io::Error {
         while self.end < self.bytes.len() {
             match client.read(&mut self.bytes[self.end..]).await {

@@ -49,6 +49,8 @@ pub(super) struct NodeProcess {
 struct ProcessControl {
     /// True while the process id still belongs to this process.
     owned: bool,
+    /// The harness's last request, such as a kill, which decides the exits that are expected. Any
+    /// other exit is reported as a crash.
     asked: ExitRequest,
     /// True if only the main process was killed.
     is_only_main_killed: bool,
@@ -120,7 +122,8 @@ impl NodeProcess {
         }
         if let Some(asked) = asked {
             inner.asked = match (inner.asked, asked) {
-                // The process may have crashed at its chosen place just before.
+                // The fault `crash-at` has asked the process to exit with this code at some output.
+                // It may do so just before the kill arrives.
                 (ExitRequest::Crash(code), ExitRequest::Kill) => ExitRequest::CrashOrKill(code),
                 (_, asked) => asked,
             };
@@ -150,7 +153,7 @@ impl NodeProcess {
         }
         (inner.asked, inner.is_only_main_killed) = (ExitRequest::Kill, true);
         self.tree.scan();
-        kill(self.group(), Signal::SIGKILL)
+        kill(self.main_pid(), Signal::SIGKILL)
     }
 
     pub fn expect(&self, asked: ExitRequest) {
@@ -186,8 +189,13 @@ impl NodeProcess {
         last_lines_of(&self.log, self.log_start)
     }
 
-    fn group(&self) -> Pid {
+    fn main_pid(&self) -> Pid {
         Pid::from_raw(self.pid as i32)
+    }
+
+    /// Returns the id of the node's process group, which the main process leads.
+    fn group(&self) -> Pid {
+        self.main_pid()
     }
 
     /// Publishes each stop and continuation of the process until it ends, and then reaps it.
@@ -197,11 +205,12 @@ impl NodeProcess {
             let is_stopped = matches!(self.state(), ProcessState::Stopped { .. });
             // On macOS, a blocked wait does not wake up when a stopped process continues, so poll
             // instead.
-            match wait::peek(self.group(), is_stopped && !wait::WAKES) {
+            let must_poll = is_stopped && !wait::WAKES;
+            match wait::peek(self.main_pid(), must_poll) {
                 Ok(WaitEvent::Stopped | WaitEvent::Continued) => {
                     // This consumes the kernel's report. If a newer report has replaced it, that
                     // report has the current state.
-                    let state = match wait::take_stop_or_continue(self.group()) {
+                    let state = match wait::take_stop_or_continue(self.main_pid()) {
                         Some(WaitEvent::Stopped) => ProcessState::Stopped { pid },
                         Some(WaitEvent::Continued) => ProcessState::Running { pid },
                         _ => continue,
@@ -258,7 +267,7 @@ impl NodeProcess {
         // that it left.
         let _ = killpg(self.group(), Signal::SIGKILL);
         self.tree.send(Signal::SIGKILL);
-        let exit = wait::reap(self.group());
+        let exit = wait::reap(self.main_pid());
         self.tree.release();
         inner.owned = false;
         inner._stdin = None;
@@ -270,9 +279,11 @@ impl NodeProcess {
 fn is_expected(asked: ExitRequest, exit: Exit) -> bool {
     match (asked, exit) {
         (ExitRequest::Nothing, _) => false,
-        // The process may refuse its data, so any end is expected.
+        // The process has damaged files or a failing disk, for example. It may refuse to go on, in
+        // any way.
         (ExitRequest::Try, _) => true,
-        // `in_order` is any exit code except those of a panic or a crash.
+        // A node that is asked to end may exit with any code, even if the request was a kill.
+        // `in_order` excludes only the codes of a panic or a crash, which would show a bug.
         (ExitRequest::Kill, exit) => exit.by_kill() || exit.in_order(),
         (ExitRequest::Crash(code), exit) => exit == Exit::Code(code),
         (ExitRequest::CrashOrKill(code), exit) => exit == Exit::Code(code) || exit.by_kill(),

@@ -26,8 +26,9 @@ pub use crate::mechanisms::netns::Kind;
 
 const DEVICE: &str = "net0";
 
-/// The device name that the entry points of images expect. Only a new namespace gets this name, so
-/// [`remove`] never hits a real device.
+/// The device name that the entry points of images expect. A real device may have this name too, so
+/// only a container's new namespace gets it. [`remove`] may run in any namespace, and looks only
+/// for `DEVICE`.
 const CONTAINER_DEVICE: &str = "eth0";
 
 /// The size of the `virtio_net_hdr` in front of each packet.
@@ -60,7 +61,9 @@ pub fn usable() -> Result<Kind> {
         in_thread(move || {
             unshare(CloneFlags::CLONE_NEWNET)?;
             let far_side = far_side(kind)?;
-            Port::open(kind, Ipv4Addr::new(10, 77, 0, 1), &far_side, false)?;
+            // The namespace is thrown away, so any address will do.
+            let (address, stays) = (Ipv4Addr::new(10, 77, 0, 1), false);
+            Port::open(kind, address, &far_side, stays)?;
             Ok(kind)
         })
     };
@@ -90,6 +93,7 @@ pub fn within<T: Send>(namespace: &OwnedFd, work: impl FnOnce() -> Result<T> + S
 /// Returns the namespace for the far ends of devices. Nothing listens there, because the kernel
 /// would otherwise respond to packets too.
 pub fn far_side(kind: Kind) -> Result<OwnedFd> {
+    // The far end of a TAP device is a file descriptor, so this kind never uses the namespace.
     if kind == Kind::Tun {
         return here();
     }
@@ -119,8 +123,9 @@ pub struct Port {
 }
 
 impl Port {
-    /// Creates a device with this address in the calling thread's namespace. With `stays`, the
-    /// device exists until the namespace is removed, which takes the kernel less time.
+    /// Creates a device with this address in the calling thread's namespace. A TAP device normally
+    /// vanishes when its port is closed. With `stays`, it is removed together with its namespace
+    /// instead, which takes the kernel less time.
     pub fn open(kind: Kind, address: Ipv4Addr, far_side: &OwnedFd, stays: bool) -> Result<Port> {
         let port = Port::open_named(DEVICE, kind, address, far_side, stays)?;
         for (network, mask) in GROUP_ROUTES {
@@ -138,14 +143,16 @@ impl Port {
     ) -> Result<Port> {
         // With an IPv6 address, `localhost` would resolve to ::1 first.
         disable_ipv6();
-        let port = Port::open_named(CONTAINER_DEVICE, kind, address, far_side, true)?;
+        let stays = true;
+        let port = Port::open_named(CONTAINER_DEVICE, kind, address, far_side, stays)?;
         // A gateway outside the device's /24 subnet needs a route of its own.
         if address.octets()[..3] != gateway.octets()[..3] {
             port.add_route_to(gateway)?;
         }
         port.add_route(Ipv4Addr::UNSPECIFIED, Ipv4Addr::UNSPECIFIED, Some(gateway))?;
 
-        // Files that were written for earlier releases use the other name.
+        // Add `net0` as an alternative name. Users' files that were written for earlier releases
+        // may refer to it.
         let name = attribute(libc::IFLA_IFNAME, &c_string(CONTAINER_DEVICE));
         let other_name = attribute(IFLA_ALT_IFNAME, &c_string(DEVICE));
         let properties = attribute(IFLA_PROP_LIST | libc::NLA_F_NESTED as u16, &other_name);
@@ -165,7 +172,8 @@ impl Port {
             Kind::Packet => open_packet(name, address, far_side)?,
         };
 
-        // Programs derive ids from the hardware address, so each device has its own.
+        // Programs derive ids from the hardware address, so each device has its own: the locally
+        // administered prefix 02:42, and then its IP address.
         let hardware = [&[0x02, 0x42][..], &address.octets()].concat();
         change_named(name, &attribute(libc::IFLA_ADDRESS, &hardware))?;
 
@@ -234,10 +242,10 @@ impl Port {
         Ok(())
     }
 
-    /// Allows or forbids TCP segments of up to 64 KiB. They are forbidden while a fault must select
-    /// single packets.
-    pub(super) fn pass_segments(&self, whole: bool) -> Result<()> {
-        let mut value = [ETHTOOL_STSO, u32::from(whole)];
+    /// Turns TCP segmentation offload on or off. With it, the kernel passes up to 64 KiB as one
+    /// packet, which is fast. It must be off while a fault such as `loss` selects single packets.
+    pub(super) fn set_segmentation_offload(&self, is_on: bool) -> Result<()> {
+        let mut value = [ETHTOOL_STSO, u32::from(is_on)];
         let mut request = if_request(self.name);
         request.ifr_ifru.ifru_data = value.as_mut_ptr().cast();
         ioctl(&self.control, libc::SIOCETHTOOL as _, &mut request)

@@ -1,6 +1,7 @@
-//! The forwarding thread of the packet switch, and the state that it shares with the faults. The
-//! thread reads packets from every node's port, applies the rules of their link, and writes them to
-//! the receiver.
+//! The forwarding thread of the *switch*, the harness's virtual network, and the state that it
+//! shares with the faults. The thread reads packets from every node's network device (its `Port`),
+//! applies the rules of their link, and writes them to the receiver. All clients share one device,
+//! which has the node number `HARNESS`.
 //!
 //! A *probe* is a datagram with which the harness tests whether a link is cut. A *call* is a TCP
 //! connection that one node has opened to another.
@@ -32,14 +33,15 @@ use crate::vocabulary::{Cut, Node};
 const BURST: usize = 16;
 
 /// The precision with which the times of the clients' packets are kept. The times show whether a
-/// user's test command has reached the nodes at all. A step is shorter than the start of a process,
-/// so it separates two commands that run in turn.
+/// user's test command has reached the nodes at all. Starting a process takes longer than this, so
+/// the packets of two successive commands never share one time.
 const CLIENT_TIMES_STEP: Duration = Duration::from_millis(1);
 /// The maximum number of such times, which covers at least 100 s of steady traffic.
 const CLIENT_TIMES_MAX: usize = 100_000;
 
-/// The longest that a delayed packet may still wait after a heal, whose probe queues behind it. If
-/// any packet would wait longer, the heal delivers all delayed packets of the link.
+/// The limit on the delays that outlast the heal of a fault such as `delay`. A probe verifies the
+/// heal, and must wait behind the delayed packets. So if one of them would wait longer than this,
+/// the heal delivers them all at once.
 const BACKLOG_AT_HEAL_MAX: Duration = Duration::from_millis(500);
 
 /// The ports of all nodes, and the state of the links between them.
@@ -51,7 +53,7 @@ pub(super) struct SwitchFabric {
     power: Mutex<PowerStates>,
     /// The node of each address.
     owners: RwLock<BTreeMap<Ipv4Addr, Node>>,
-    /// For each routed port of 127.0.0.1, the address of the node that owns it.
+    /// For each routed TCP port of 127.0.0.1, the address of the node that owns it.
     localhost_ports: RwLock<BTreeMap<u16, Ipv4Addr>>,
 }
 
@@ -113,6 +115,7 @@ impl FabricState {
         };
 
         Some(match self.answers.decide(link, packet, rng) {
+            // TCP would retransmit a dropped response, so only a reset of its connection loses it.
             Some(AnswerFate::Lost) => rules.reset(packet),
             Some(AnswerFate::Late(until)) => PacketFate::Passes(times, due.max(Some(until))),
             None => PacketFate::Passes(times, due),
@@ -177,7 +180,7 @@ impl SwitchFabric {
         let rules = state.links.get_mut(&link);
         let rules = rules.ok_or(LinkError::NoSuchLink { link })?;
         let done = then(rules);
-        self.flush_held(link.to, rules);
+        self.deliver_stopped(link.to, rules);
         Ok(done)
     }
 
@@ -190,7 +193,7 @@ impl SwitchFabric {
         self.lock().answers.heal_all();
         for (link, rules) in &mut self.lock().links {
             rules.heal();
-            self.flush_held(link.to, rules);
+            self.deliver_stopped(link.to, rules);
         }
         for node in self.ports.keys() {
             self.set_power(*node, true);
@@ -206,7 +209,12 @@ impl SwitchFabric {
         let mut polled: Vec<PollFd<'_>> = ports.chain([waits(stopped.as_fd())]).collect();
 
         loop {
-            let next = self.queue.lock().waiting.peek().map(|Reverse(next)| next.0);
+            let next = self
+                .queue
+                .lock()
+                .waiting
+                .peek()
+                .map(|Reverse((due, ..))| *due);
             // Sleep until a port has a packet, or the next delayed packet is due.
             let pause = next.map(|due| due.saturating_duration_since(Instant::now()).into());
             // Interrupted or not, check every port.
@@ -305,10 +313,11 @@ impl SwitchFabric {
                 }
                 return;
             }
-            PacketFate::Replaced(other) => self.write(to, &other),
-            PacketFate::Reset(answer, ended) => {
-                self.write(from, &answer);
-                ended.iter().for_each(|ended| self.write(to, ended));
+            // A muted link strips the data, and passes only the acknowledgement.
+            PacketFate::Replaced(ack) => self.write(to, &ack),
+            PacketFate::Reset(for_sender, for_receiver) => {
+                self.write(from, &for_sender);
+                for_receiver.iter().for_each(|reset| self.write(to, reset));
             }
             PacketFate::Dropped => {}
         }
@@ -366,16 +375,17 @@ impl SwitchFabric {
         self.deliver_due(&mut queue);
     }
 
-    /// Allows large segments from a node unless a fault on one of its links selects single packets.
-    /// A large segment has up to 64 KiB, and would be many packets on a real network.
+    /// Turns TCP segmentation offload for a node on or off, as its faults need. With offload, its
+    /// kernel passes up to 64 KiB as one packet. A fault such as `loss` would then hit that whole
+    /// segment, and not the small packets of a real network.
     pub fn pass_segments(&self, from: Node) {
         let Some(port) = self.ports.get(&from) else {
             return;
         };
         let state = self.lock();
         let mut own = state.links.iter().filter(|(link, _)| link.from == from);
-        let whole = !own.any(|(_, rules)| rules.needs_packets());
-        if let Err(error) = port.pass_segments(whole) {
+        let needs_packets = own.any(|(_, rules)| rules.needs_packets());
+        if let Err(error) = port.set_segmentation_offload(!needs_packets) {
             tracing::warn!(%error, "packets of n{from} are picked by segments of up to 64 KiB");
         }
     }
@@ -412,8 +422,8 @@ impl SwitchFabric {
         }
     }
 
-    /// Delivers the packets that a link has kept, if it is open.
-    fn flush_held(&self, to: Node, rules: &mut LinkRules) {
+    /// Delivers the packets that a cut has stopped and kept, if the link is open again.
+    fn deliver_stopped(&self, to: Node, rules: &mut LinkRules) {
         if rules.cuts.strongest().is_none() {
             rules.take_held().for_each(|packet| self.write(to, &packet));
         }

@@ -1,5 +1,6 @@
-//! A packet switch in the harness. Every node has its own network namespace, and one thread
-//! forwards all packets between them.
+//! The virtual network, a packet switch in the harness. Every node has its own network namespace,
+//! and one thread forwards all packets between them. A `Port` is the switch's end of a node's
+//! network device, and has nothing to do with the ports of TCP and UDP.
 //!
 //! ```text
 //!   n1 [net0] ── port ─┐
@@ -30,9 +31,10 @@
 //!
 //! The harness must run in its own namespaces: see [`netns`](crate::netns).
 //!
-//! After a cut, TCP stays silent until its next retransmission, for another third of the cut's
-//! length. To avoid that, the switch keeps the first missing packet of every stopped connection and
-//! delivers it at the heal. The response to that packet restarts the connection at once.
+//! After a cut, TCP stays silent until its next retransmission. Its timeout doubles with each loss,
+//! so that takes about another third of the cut's length. To avoid that, the switch keeps the first
+//! missing packet of every stopped connection and delivers it at the heal. The response to that
+//! packet restarts the connection at once.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -119,14 +121,16 @@ impl Switch {
         nodes: &[Node],
         containers: &BTreeMap<Node, Option<Ipv4Addr>>,
     ) -> io::Result<Switch> {
+        // Use TAP devices if the host allows them, and otherwise pairs of virtual Ethernet devices.
         let kind = device::usable()?;
         // The namespace that holds the switch's ends of the devices.
         let far_side = device::far_side(kind)?;
         // Remove the harness's device from the previous run, if it is still there.
         device::remove();
 
-        // The harness's namespace outlives the run, so its device must not stay (`false`).
-        let own = Port::open(kind, address_in(network, HARNESS), &far_side, false)?;
+        // The harness's namespace outlives the run, so its device must go when the port is closed.
+        let stays = false;
+        let own = Port::open(kind, address_in(network, HARNESS), &far_side, stays)?;
         let mut ports = BTreeMap::from([(HARNESS, own)]);
         let mut netns = BTreeMap::new();
         // Each node's namespace is created in a thread of its own, which moves into that namespace.
@@ -141,12 +145,11 @@ impl Switch {
             };
             let making: Vec<_> = nodes.iter().map(make).collect();
             for (node, made) in nodes.iter().zip(making) {
-                // `room` is the node's network namespace.
-                let (room, port) = made
+                let (node_netns, port) = made
                     .join()
                     .map_err(|_| io::Error::other("a thread panicked"))??;
                 ports.insert(*node, port);
-                netns.insert(*node, room);
+                netns.insert(*node, node_netns);
             }
             io::Result::Ok(())
         })?;
@@ -194,7 +197,7 @@ impl Switch {
         self.fabric.add_address(node, address)
     }
 
-    /// Gives a node a port of 127.0.0.1, at which the other nodes and the harness reach it.
+    /// Gives a node a TCP port of 127.0.0.1, at which the other nodes and the harness reach it.
     ///
     /// # Errors
     ///
@@ -219,8 +222,8 @@ impl Switch {
 
     /// Returns the network namespace of a node.
     pub fn namespace(&self, node: Node) -> Option<Arc<OwnedFd>> {
-        let room = self.netns.get(&node)?;
-        Some(Arc::clone(&room.namespace))
+        let node_netns = self.netns.get(&node)?;
+        Some(Arc::clone(&node_netns.namespace))
     }
 
     async fn send_probe(&self, link: Link, limit: Duration) -> Probe {
@@ -308,21 +311,31 @@ impl Network for Switch {
         self.fabric.set_power(node, is_on);
     }
 
-    /// Begins a fault on the link's traffic, or ends it if `level` is `None`.
-    fn treat(&self, link: Link, how: FaultKind, level: Option<Strength>) -> Result<(), LinkError> {
-        // Faults on responses add up, so end an earlier one first. The new level then replaces it.
-        if how.is_on_clients() {
-            self.heal_answers(&[link], how);
-            return level.map_or(Ok(()), |level| {
-                self.treat_answers(&[link], how, level, &RequestFilter::default())
+    /// Begins a fault that changes the traffic on an open link, such as `delay`, or ends it if
+    /// `strength` is `None`.
+    fn treat(
+        &self,
+        link: Link,
+        kind: FaultKind,
+        strength: Option<Strength>,
+    ) -> Result<(), LinkError> {
+        // Faults on responses add up, so end an earlier one first. The new strength then replaces
+        // it.
+        if kind.is_on_clients() {
+            self.heal_answers(&[link], kind);
+            return strength.map_or(Ok(()), |strength| {
+                self.treat_answers(&[link], kind, strength, &RequestFilter::default())
             });
         }
 
         self.fabric
-            .with_rules(link, |rules| rules.treat(how, level))?;
+            .with_rules(link, |rules| rules.treat(kind, strength))?;
+        // Turn the sender's segmentation offload off if a fault needs single packets, or on again.
         self.fabric.pass_segments(link.from);
-        // At the heal, deliver the packets that are still delayed.
-        match (how, level) {
+
+        // At the heal, deliver the packets that are still delayed. `deliver_backlog` always does
+        // that, and `release_backlog` only if they would otherwise wait long.
+        match (kind, strength) {
             (FaultKind::Delay, None) => self.fabric.release_backlog(link),
             (FaultKind::HELD_LINKS, None) => self.fabric.deliver_backlog(link),
             _ => {}
@@ -330,6 +343,7 @@ impl Network for Switch {
         Ok(())
     }
 
+    /// Returns the number of packets on a link that the faults of `treat` have affected so far.
     fn treated(&self, link: Link) -> u64 {
         let treated = self
             .fabric
@@ -339,14 +353,16 @@ impl Network for Switch {
         treated.unwrap_or_default() + self.treated_answers(link, FaultKind::LostAnswers)
     }
 
+    /// Begins `late-answers` or `lost-answers` on these links, for the requests that `filter`
+    /// picks.
     fn treat_answers(
         &self,
         links: &[Link],
         how: FaultKind,
-        level: Strength,
+        strength: Strength,
         filter: &RequestFilter,
     ) -> Result<(), LinkError> {
-        self.fabric.lock().answers.add(links, how, level, filter);
+        self.fabric.lock().answers.add(links, how, strength, filter);
         Ok(())
     }
 
@@ -359,6 +375,7 @@ impl Network for Switch {
         }
     }
 
+    /// Returns the number of responses on a link that this kind of fault has hit so far.
     fn treated_answers(&self, link: Link, how: FaultKind) -> u64 {
         self.fabric.lock().answers.hits(link, how)
     }

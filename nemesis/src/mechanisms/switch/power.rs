@@ -1,9 +1,16 @@
 //! Makes a node without power silent, although its network namespace lives on.
 //!
-//! The kernel closes the connections of a killed process, but a dead host closes none. So the
-//! switch swallows the packets of such connections, and responds to the node with a reset, which
-//! the peers never see. A peer learns of the loss only when it sends something after the restart,
-//! and the node's kernel resets it (RFC 9293, §3.5.1).
+//! The kernel closes the connections of a killed process, but a dead host closes none. All packets
+//! pass through the *switch*, the harness's virtual network, which uses this module to hide the
+//! difference:
+//!
+//! 1. The power of n1 is cut, and then its process is killed. Its kernel sends a FIN or a reset on
+//!    each connection. The switch swallows them, so the peers notice nothing.
+//! 2. The power comes back. The kernel of n1 still remembers the connections that it tried to
+//!    close, which a rebooted host would not. So the switch sends n1 a reset for each. The peers
+//!    never see these.
+//! 3. A peer sends something on an old connection. The kernel of n1 does not know it, and responds
+//!    with a reset of its own, which passes (RFC 9293, §3.5.1).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,8 +43,9 @@ impl PowerStates {
         self.take_due_resets(node)
     }
 
-    /// Takes the resets that are due for a node. They wait until the power is back, because the old
-    /// process must not see a reset in its last moment.
+    /// Takes the resets that are due for a node. They wait until the power is back. The old process
+    /// lives for a moment after the power is cut, and could react to a reset, which it would never
+    /// see on a real host.
     pub fn take_due_resets(&mut self, node: Node) -> Vec<Vec<u8>> {
         let state = self.0.get_mut(&node).filter(|state| state.is_on);
         let resets = state.map(|state| std::mem::take(&mut state.resets));
@@ -82,7 +90,10 @@ mod tests {
 
     #[test]
     fn after_a_power_failure_only_resets_and_new_connections_are_heard() {
-        let [fin, reset, syn] = [1, 4, 2].map(|flags| segment(flags, 5, b""));
+        const FIN: u8 = 1;
+        const SYN: u8 = 2;
+        const RST: u8 = 4;
+        let [fin, reset, syn] = [FIN, RST, SYN].map(|flags| segment(flags, 5, b""));
         let heard = |power: &mut PowerStates| {
             [&fin, &reset, &syn, &fin].map(|packet| power.may_send(Link { from: 1, to: 2 }, packet))
         };

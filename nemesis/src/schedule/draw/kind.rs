@@ -1,13 +1,23 @@
-//! Chooses the nodes and options of the faults of one kind at one *place*: a cluster, a service, or
-//! an edge between services. `draw` calls this for each *slot*: the time and length of a fault that
-//! has no targets yet.
+//! Chooses the targets and options of the faults in a random schedule.
 //!
-//! The *budget* limits the number of nodes that may be away at once. A *role* is a target such as
-//! the leader, whose node is known only during the run.
+//! A `KindDraw` does that for one kind of fault at one *place*: a single cluster, a service, or the
+//! connections between two services. The caller has already chosen the times, and passes each as a
+//! *slot*. It marks some slots as *sure*, normally one of each kind, so that every requested kind
+//! occurs. For a slot, `try_at` takes these steps:
 //!
-//! A kind of fault hits every node once before it hits any node again. The *sure* fault, which
-//! every schedule must contain, takes all nodes one after the other if it can. Otherwise the first
-//! faults together take all nodes, unless the budget or the time does not allow it.
+//! 1. Choose a `HitKind`, such as "a minority" or "the leader".
+//! 2. Choose the nodes, among those that no overlapping fault has. A *role* such as the leader is
+//!    resolved only during the run.
+//! 3. Check that the fault fits, for example within the *budget*: the number of nodes that may be
+//!    down, paused or cut off at once.
+//!
+//! If several tries fail, the slot is dropped, unless it is sure or needed to reach every node.
+//! `find_room` then moves and shortens it.
+//!
+//! A kind of fault should hit every node once before it hits any again. A sure fault does that by
+//! *rolling* if it can: it takes all nodes one after the other. Otherwise `coverage` tracks the
+//! nodes that were missed. With five nodes and three kills of at most two nodes, for example, the
+//! first kill must hit at least one new node. If it hits only one, the next must hit two.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -146,13 +156,19 @@ impl<'a> KindDraw<'a> {
         may_roll: bool,
     ) -> Result<Self, DrawError> {
         let options = &place.options;
-        let wants_turns = !place.allows_overlap() || fault.takes_turns() && options.has_turns();
+        // Faults come one after another in a system of several services, where no place allows
+        // overlap, and in a single cluster that recovers slowly (`has_turns`).
+        let wants_turns = !place.allows_overlap() || (fault.takes_turns() && options.has_turns());
         // An interval or a length from the user overrides the times that turns would choose.
         let takes_turns = wants_turns && !common.has_pace();
 
-        // A rolling fault takes long, and the next fault would not wait for it.
-        let may_roll = may_roll && (!wants_turns || options.targets.contains_key(&fault));
-        let choices = Self::possible_hits(fault, options, may_roll)?;
+        // A rolling fault takes long, and the next turn would not wait for it. So with turns, a
+        // fault rolls only if the user has chosen its targets.
+        let suits_turns = !wants_turns || options.targets.contains_key(&fault);
+        // A user who sets a length wants nodes to be away for that long, which a rolling fault
+        // would not do.
+        let keeps_rolling = may_roll && suits_turns && !options.has_length(fault);
+        let choices = Self::possible_hits(fault, options, keeps_rolling)?;
 
         let mut rng = FaultRng(stream(seed, &format!("nemesis/{fault}{}", place.name)));
         let nodes = match place.service.and_then(|it| it.only.get(&fault)) {
@@ -175,7 +191,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Returns the ways to choose targets that the options, the cluster's size and the budget
-    /// allow.
+    /// allow. Without `may_roll`, rolling remains only if there is no other way.
     fn possible_hits(
         fault: FaultKind,
         options: &ScheduleOptions,
@@ -187,8 +203,8 @@ impl<'a> KindDraw<'a> {
         let allowed = names.join(", ");
 
         let has_other_end = fault.is_on_links() && options.has_other_services;
-        let is_enough = has_other_end || nodes >= usize::from(fault.info().nodes_min);
-        choices.retain(|hit| is_enough && hit.sizes(options).is_some());
+        let has_enough_nodes = has_other_end || nodes >= usize::from(fault.info().nodes_min);
+        choices.retain(|hit| has_enough_nodes && hit.sizes(options).is_some());
         if choices.is_empty() {
             return Err(DrawError::NoTarget {
                 fault,
@@ -207,39 +223,46 @@ impl<'a> KindDraw<'a> {
             });
         }
 
-        // A user who sets a length wants nodes to be away for that long, which a rolling fault
-        // would not do.
-        let may_roll = may_roll && !options.has_length(fault);
         if !may_roll && choices.iter().any(|hit| !hit.is_rolling()) {
             choices.retain(|hit| !hit.is_rolling());
         }
         Ok(choices)
     }
 
+    /// Decides whether this kind must reach every node, and on how many nodes for each fault it may
+    /// count for that.
     fn initial_coverage(fault: FaultKind, place: &Place, choices: &[HitKind]) -> NodeCoverage {
         let options = &place.options;
         let nodes = options.nodes;
         let by_name = choices.iter().filter(|hit| hit.is_by_name());
         let sizes = by_name.map(|hit| hit.most_nodes(fault, options));
-        // Count only the sizes that leave at least half of the nodes up, or one node in a tiny
-        // cluster.
-        let spares = sizes.filter(|size| 2 * size <= nodes.max(2));
+        // Reaching every node should not require faults on a majority. So count only the sizes that
+        // leave at least half of the nodes up, or one node in a tiny cluster.
+        let minority_sizes = sizes.filter(|size| 2 * size <= nodes.max(2));
 
-        // With more kinds or places, there is no room for every node, and roles would never be
-        // chosen.
-        let must_complete = match fault.info().strikes {
+        // Reaching every node uses up faults that must name their nodes. Where faults are scarce,
+        // none would be left for roles.
+        let must_reach_all = match fault.info().strikes {
+            // Several services share the time.
             _ if !place.allows_overlap() => false,
-            // Moving faults of a given length would make more of them overlap.
+            // `damage` keeps to the same nodes. And `find_room` would have to move faults, which
+            // makes more of them overlap if the user has set their length.
             _ if fault.def().is_exclusive || options.has_length(fault) => false,
             FaultScope::Cluster => false,
             // A partition has a shape, and so chooses a side. Other faults on links need not reach
             // every node.
             FaultScope::Links => fault.has_option(FaultOption::Shape),
-            // The kinds that claim nodes compete for them, because two of them cannot hit one node
-            // at once.
+            // Two kinds that claim nodes cannot hit one node at once, so only a few such kinds have
+            // room.
             _ => options.faults.iter().filter(|it| it.claims_nodes()).count() <= KINDS_FOR_ALL,
         };
-        NodeCoverage::new(nodes, spares.max().unwrap_or(0), must_complete)
+        NodeCoverage::new(nodes, minority_sizes.max().unwrap_or(0), must_reach_all)
+    }
+
+    /// Returns the number of nodes that the next fault must hit for the first time, so that this
+    /// kind still reaches every node.
+    fn new_nodes_due(&self) -> usize {
+        self.coverage.least()
     }
 
     fn rolling(&self) -> Option<HitKind> {
@@ -268,9 +291,7 @@ impl<'a> KindDraw<'a> {
     /// Moves and shortens a fault until it fits. Does so only if the fault is sure, or is needed to
     /// hit every node.
     pub fn find_room(&mut self, slot: TimeSlot, placed: &mut Placement<'a>) -> bool {
-        // `least` is the number of nodes that this fault must hit, so that the kind reaches every
-        // node.
-        let is_needed = !self.takes_turns && self.fault.claims_nodes() && self.coverage.least() > 0;
+        let is_needed = !self.takes_turns && self.fault.claims_nodes() && self.new_nodes_due() > 0;
         if !slot.sure && !is_needed {
             return false;
         }
@@ -291,7 +312,7 @@ impl<'a> KindDraw<'a> {
     }
 
     /// Chooses targets and options for a slot, and places the fault if it fits. Returns whether it
-    /// did.
+    /// did. Without a `hit`, that is chosen at random too.
     fn try_at(&mut self, slot: TimeSlot, hit: Option<HitKind>, placed: &mut Placement<'a>) -> bool {
         if placed.excludes(self, slot) {
             return false;
@@ -328,13 +349,16 @@ impl<'a> KindDraw<'a> {
         let by_name = self.choices.iter().filter(|hit| hit.is_by_name());
         let most = |hit: &HitKind| hit.most_nodes(self.fault, &self.place.options);
         let largest = by_name.map(most).max().unwrap_or(0);
-        let least = self.coverage.least().min(largest);
-        let is_enough = |hit: &HitKind| match least {
+        let new_nodes_due = self.new_nodes_due().min(largest);
+
+        // If the fault has such a duty and some choice can fulfil it, rule the others out.
+        let has_duty = sure || new_nodes_due > 0;
+        let fulfils_duty = |hit: &HitKind| match new_nodes_due {
             0 => hit.role().is_none(),
-            _ => hit.is_by_name() && most(hit) >= least,
+            _ => hit.is_by_name() && most(hit) >= new_nodes_due,
         };
-        let is_choosy = (sure || least > 0) && self.choices.iter().any(is_enough);
-        let weigh = |hit: &HitKind| match is_choosy && !is_enough(hit) {
+        let is_restricted = has_duty && self.choices.iter().any(fulfils_duty);
+        let weigh = |hit: &HitKind| match is_restricted && !fulfils_duty(hit) {
             true => 0,
             false => hit.weight(),
         };
@@ -342,15 +366,16 @@ impl<'a> KindDraw<'a> {
         self.choices[self.rng.weighted(weights.into_iter())]
     }
 
+    /// Chooses what happens to the traffic across a partition. Returns `None` for other faults.
     fn draw_cut(&mut self) -> Option<Cut> {
         let cuts = match &*self.place.options.cuts {
             [] => Cut::DEFAULT,
             given => given,
         };
-        // Half of the cuts should lose nothing.
+        // `Hold` loses nothing, and is twice as likely as any other cut.
         let weigh = |cut: &Cut| if *cut == Cut::Hold { 2 } else { 1 };
-        let has_one = self.fault.has_option(FaultOption::Cut);
-        has_one.then(|| cuts[self.rng.weighted(cuts.iter().map(weigh))])
+        let has_cut = self.fault.has_option(FaultOption::Cut);
+        has_cut.then(|| cuts[self.rng.weighted(cuts.iter().map(weigh))])
     }
 
     /// Chooses nodes among the free nodes, if there are enough.
@@ -384,12 +409,12 @@ impl<'a> KindDraw<'a> {
 
         // Nodes that this kind of fault has missed so far come first.
         let (missed, others) = self.coverage.split(free);
-        let least = self.coverage.least().min(largest);
-        if missed.len() < least && !slot.sure {
+        let new_nodes_due = self.new_nodes_due().min(largest);
+        if missed.len() < new_nodes_due && !slot.sure {
             return None;
         }
-        let least = least.max(*sizes.start()) as u64;
-        let size = self.rng.between(least, largest as u64) as usize;
+        let smallest = new_nodes_due.max(*sizes.start()) as u64;
+        let size = self.rng.between(smallest, largest as u64) as usize;
         let again = size.saturating_sub(missed.len());
         let mut nodes = self.rng.subset(missed, size);
         nodes.extend(self.rng.subset(others, again));

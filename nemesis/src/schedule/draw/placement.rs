@@ -1,12 +1,20 @@
-//! Holds the faults of a schedule that already have their times and targets, and decides whether
-//! another fault fits.
+//! Holds the faults of a random schedule while it is generated, and decides whether another fault
+//! fits next to them.
 //!
-//! A *place* is a cluster, a service, or an edge between services. A fault *claims* its nodes if no
-//! other such fault may hit them meanwhile, as a kill does and a partition does not.
+//! A *slot* is the start and the length of that new fault. A *place* is a single cluster, a
+//! service, or the connections between two services. Faults that overlap must keep to these rules:
 //!
-//! Faults at one place never kill and pause the same node. No node is taken away during damage, since
-//! a system need not survive more. Requests to the cluster ignore other faults, because they are
-//! repeated until they take effect.
+//! | function | rule |
+//! |---|---|
+//! | `excludes` | some pairs never overlap, such as two faults on one service of several |
+//! | `keep_free` | two faults that *claim* their nodes, as kills and pauses do, need different nodes |
+//! | `fits` | no more nodes are away at once than the contract allows (`options.budget`) |
+//! | `disturbs` | nothing takes a node away during `damage`, or takes the nodes of a sure fault |
+//! | `is_visible` | no fault on links hides another |
+//!
+//! Every requested kind must occur, so some faults are *sure*: they must be in the schedule, and
+//! must find their nodes during the run. Partitions claim no nodes. Nor do requests to the cluster,
+//! such as `transfer`, because they are repeated until they take effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,10 +26,10 @@ use crate::vocabulary::{FaultKind, Node};
 
 struct PlacedFault<'a> {
     place: &'a Place<'a>,
-    /// The fault, with nodes numbered as in the whole system. Only a single cluster compares nodes,
-    /// and there both numberings are the same.
+    /// The fault, with nodes numbered as in the whole system. A new fault still has them numbered
+    /// within its service. That does no harm: only the faults of a single cluster overlap at one
+    /// place, and there both numberings are the same.
     fault: ScheduledFault,
-    /// True if the schedule must contain this fault, because it is the guaranteed one of its kind.
     is_sure: bool,
 }
 
@@ -31,7 +39,7 @@ pub(super) struct Placement<'a> {
     faults: Vec<PlacedFault<'a>>,
     /// The number of faults, by the name of their place and their kind.
     counts: BTreeMap<&'a str, BTreeMap<FaultKind, usize>>,
-    /// The time for which a fault keeps its nodes after its end, so that they recover.
+    /// The milliseconds for which a fault keeps its nodes after its end, so that they recover.
     guard: u64,
     /// The length of the longest fault so far, which bounds the search for overlaps.
     longest: u64,
@@ -107,14 +115,14 @@ impl<'a> Placement<'a> {
     }
 
     /// Returns whether a fault of this kind and the overlapping faults on links would not hide each
-    /// other.
+    /// other. A delay has no effect on a link that a partition has cut, for example.
     fn is_visible(&self, slot: TimeSlot, kind: FaultKind) -> bool {
         let hides = |fault: &ScheduledFault| {
-            // Several cuts do not hide each other.
-            let are_cuts = [fault.fault, kind]
+            // Two partitions do not hide each other.
+            let are_partitions = [fault.fault, kind]
                 .iter()
                 .all(|kind| kind.has_option(FaultOption::Cut));
-            fault.fault.is_on_links() && !are_cuts
+            fault.fault.is_on_links() && !are_partitions
         };
         !kind.is_on_links() || !self.overlapping(slot, 0).any(|it| hides(&it.fault))
     }
@@ -139,14 +147,17 @@ impl<'a> Placement<'a> {
 }
 
 impl PlacedFault<'_> {
-    /// Returns whether two faults on nodes conflict: one of them is exclusive, or one is sure and
-    /// could lose its nodes to a role. An *exclusive* fault, which is `damage`, allows no other
-    /// node to be away.
+    /// Returns whether this fault and an overlapping one conflict, whichever nodes they name.
     fn disturbs(&self, fault: &ScheduledFault, slot: TimeSlot) -> bool {
         let both = [&self.fault, fault];
-        let is_by_role = both.iter().any(|it| matches!(it.targets, Targets::Role(_)));
-        let is_exclusive = both.iter().any(|it| it.fault.def().is_exclusive);
-        both.iter().all(|it| it.fault.claims_nodes())
-            && (is_exclusive || is_by_role && (self.is_sure || slot.sure))
+        let both_claim_nodes = both.iter().all(|it| it.fault.claims_nodes());
+        // A system need not survive damage while another node is away.
+        let has_damage = both.iter().any(|it| it.fault.def().is_exclusive);
+        // A target such as `leader` may turn out to be the other fault's node, and one of the two
+        // may then be skipped. That must not happen to a sure fault.
+        let has_role = both.iter().any(|it| matches!(it.targets, Targets::Role(_)));
+        let risks_sure_fault = has_role && (self.is_sure || slot.sure);
+
+        both_claim_nodes && (has_damage || risks_sure_fault)
     }
 }

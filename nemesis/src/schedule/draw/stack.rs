@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tribunal_adapter::stack::StackService;
 
-use super::{Place, generate, prepare_kinds, turns};
+use super::{Place, create_generators, generate, turns};
 use crate::schedule::{DrawError, Schedule, ScheduleOptions};
 use crate::vocabulary::{FaultKind, Node, ServiceEdge};
 
 /// The options for generating the schedule of several services.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StackOptions {
-    /// The kinds of fault, the length of the workload, the pace, and the limit for all nodes
-    /// together.
+    /// The options for the whole system: the kinds of fault, the length of the workload, the pace,
+    /// and the limit on the nodes that may be down, paused or cut off in all services together.
     pub common: ScheduleOptions,
     /// The services that faults may hit.
     pub services: Vec<ServiceOptions>,
@@ -45,20 +45,23 @@ pub struct EdgeOptions {
     pub faults: Vec<FaultKind>,
     /// The services at the ends of the edge.
     pub services: [String; 2],
-    /// The single nodes that may replace the whole calling service as the caller.
+    /// The nodes of the calling service. A fault on `app->db` sometimes hits the connections of
+    /// only one of them, as in `app-2->db`.
     pub callers: Vec<String>,
 }
 
 impl StackOptions {
-    /// Returns the length of a workload in which every place has every kind of fault once, which is
-    /// called a *round* here. The result is at most about a minute, unless each place and each kind
-    /// need longer to occur at all.
+    /// Returns the duration that a run needs so that every place gets every kind of fault once,
+    /// which is called a *round* here. The result is at most about a minute, unless each place and
+    /// each kind need longer to occur at all.
     pub fn time_for_round(&self) -> Duration {
-        // The length depends neither on the seed, here 0, nor on rolling faults, which are turned
-        // off.
-        match prepare_kinds(0, &self.common, &self.places(), false) {
-            Ok(kinds) => {
-                Duration::from_millis(self.common.calm_ms()) + turns::time_for_round(&kinds)
+        // The duration depends neither on the seed, nor on whether a fault may roll through the
+        // nodes one after the other.
+        let (any_seed, may_roll) = (0, false);
+        match create_generators(any_seed, &self.common, &self.places(), may_roll) {
+            Ok(generators) => {
+                let fault_free = Duration::from_millis(self.common.fault_free_ms());
+                fault_free + turns::time_for_round(&generators)
             }
             Err(_) => Duration::ZERO,
         }
@@ -66,12 +69,14 @@ impl StackOptions {
 
     fn places(&self) -> Vec<Place<'_>> {
         let common = &self.common;
+        // True if the user limits the nodes that may be away in all services together.
+        let has_shared_limit = common.budget.all.is_some();
         let services = self.services.iter().map(|service| Place {
             name: service.service.name.clone(),
             options: service.options.clone(),
             // No other fault may hit a claimed service at the same time.
             claims: std::slice::from_ref(&service.service.name),
-            has_shared_limit: common.budget.all.is_some(),
+            has_shared_limit,
             service: Some(service),
             edge: None,
         });
@@ -85,7 +90,7 @@ impl StackOptions {
                 ..ScheduleOptions::new(&edge.faults, &[], 1, common.duration)
             },
             claims: &edge.services,
-            has_shared_limit: common.budget.all.is_some(),
+            has_shared_limit,
             service: None,
             edge: Some(edge),
         });

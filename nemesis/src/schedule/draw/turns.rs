@@ -1,16 +1,26 @@
-//! Chooses the order and the times of faults that take turns, with a rest after each.
+//! Chooses the order and the times of random faults that come one after another, with a *rest*
+//! after each. That is for systems of several services, and for clusters that recover slowly. The
+//! nodes of the faults are chosen later.
 //!
-//! A *place* is a cluster, a service or an *edge*: the connections from one service to another. A
-//! *visit* is one kind of fault at one place. A *round*, unlike that of a scenario, has every kind
-//! of fault at every place, and visits every place before it returns to any. All times are
-//! stretched or shortened so that whole rounds fill the workload.
+//! A *place* is a cluster, a service or an *edge*: the connections from one service to another.
+//! Each pair of a kind of fault and a place has a *generator* (`KindDraw`), such as "kills of
+//! `db`". The steps are:
 //!
-//! ```text
-//!   db ─ kill    app->db ─ cut    app ─ pause  │  app->db ─ lost answers    db ─ pause  │  …
-//! ```
+//! 1. `draw_visits` orders the generators. A *visit* is one use of a generator, and a *round*,
+//!    unlike that of a scenario, visits each once. Within a round, every place gets a fault before
+//!    any gets its second:
 //!
-//! Random faults never overlap within a service. Without `--time`, a workload with only these faults grows to
-//! about a minute, so that it has a whole round.
+//!    ```text
+//!    kill db, cut app->db, kill app │ lose responses app->db, pause db, pause app │ …
+//!    ```
+//!
+//! 2. `draw_turns` gives each visit a random length, which makes it a *turn*. A long turn may
+//!    overlap the next, but never within one service of several.
+//! 3. `fit` stretches or shortens all turns and rests, until they fill the *window*: the part of
+//!    the workload in which faults may come.
+//!
+//! Without `--time`, a workload with only these faults grows to about a minute, so that it has a
+//! whole round.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,91 +54,105 @@ const SPEEDUP_MAX: f64 = 2.0;
 /// each place and each kind once.
 const ROUND_MAX: Duration = Duration::from_secs(60);
 
-/// A kind of fault at a place, with its index among all such pairs.
+/// A generator, with its index among all generators.
 type Visit<'a> = (usize, &'a KindDraw<'a>);
 
 #[derive(Clone, Copy)]
 struct Turn {
-    kind: usize,
+    /// The index of the turn's generator.
+    generator: usize,
     at: Duration,
     lasts: Duration,
-    /// True if the schedule must contain this fault. Such a fault names its nodes if it can, and
-    /// uses no role.
+    /// True if the schedule must contain this fault. A target such as `leader` may be vacant during
+    /// the run, so such a fault names its nodes if it can.
     is_sure: bool,
     /// True if the turn begins before the previous turn has ended.
-    is_early: bool,
+    overlaps_previous: bool,
 }
 
 /// Returns the time for a whole round, capped at `ROUND_MAX` unless each place and kind needs more
 /// to occur once.
-pub(super) fn time_for_round(kinds: &[KindDraw]) -> Duration {
-    let round = visits_of_round(kinds, 0);
-    let whole = mean_turn(kinds) * round.len() as u32;
-    let least = mean_turn(kinds) * part_of_round(round, 0).len() as u32;
+pub(super) fn time_for_round(generators: &[KindDraw]) -> Duration {
+    let round = visits_of_round(generators, 0);
+    let whole = mean_turn(generators) * round.len() as u32;
+    let least = mean_turn(generators) * part_of_round(round, 0).len() as u32;
     whole.min(ROUND_MAX.max(least))
 }
 
-/// Returns the slots, and the time in which nodes recover from each. `None` if no kind takes turns.
-pub(super) fn draw(kinds: &[KindDraw], rng: &mut FaultRng) -> Option<(Vec<TimeSlot>, u64)> {
-    let FaultPace { start, end, .. } = kinds.iter().find(|it| it.takes_turns)?.pace;
-    let room = Duration::from_millis(end - start);
-    let visits = draw_visits(kinds, room, rng);
-    let mut turns = draw_lengths(kinds, &visits, rng);
-    let rest = fit(&mut turns, REST.max(2 * recovery(kinds)), room);
+/// Returns the start and the length of each fault, and the *guard time* in milliseconds: the time
+/// after a fault in which no other may take its nodes. Returns `None` if no generator takes turns.
+pub(super) fn draw(generators: &[KindDraw], rng: &mut FaultRng) -> Option<(Vec<TimeSlot>, u64)> {
+    let FaultPace { start, end, .. } = generators.iter().find(|it| it.takes_turns)?.pace;
+    let window = Duration::from_millis(end - start);
+    let visits = draw_visits(generators, window, rng);
+    let mut turns = draw_turns(generators, &visits, rng);
+    let rest = fit(&mut turns, REST.max(2 * recovery(generators)), window);
 
     let slots = turns.iter().map(|turn| TimeSlot {
-        kind: turn.kind,
+        generator: turn.generator,
         at: start + turn.at.as_millis() as u64,
         lasts: turn.lasts.as_millis() as u64,
         sure: turn.is_sure,
         node: None,
     });
-    // Nodes stay reserved for half of the rest. The other half leaves room to move a fault that
-    // does not fit.
+    // The guard time is half of the rest. If a sure fault finds no nodes at its time, the caller
+    // moves it, and the other half leaves room for that.
     Some((slots.collect(), rest.as_millis() as u64 / 2))
 }
 
 /// Returns the time that the slowest place needs after a fault; 0 if that is short.
-fn recovery(kinds: &[KindDraw]) -> Duration {
-    let times = kinds.iter().map(|it| it.place.options.recovery);
+fn recovery(generators: &[KindDraw]) -> Duration {
+    let times = generators.iter().map(|it| it.place.options.recovery);
     times.max().unwrap_or_default()
 }
 
 /// Returns the mean length of a turn. A slow system gets a third each for the fault, the recovery
 /// and normal service.
-fn mean_turn(kinds: &[KindDraw]) -> Duration {
-    TURN.max(3 * recovery(kinds))
+fn mean_turn(generators: &[KindDraw]) -> Duration {
+    TURN.max(3 * recovery(generators))
 }
 
-/// Returns the visits of as many whole rounds as fit best into `room`, or else of a part of a
+/// Returns the visits of as many whole rounds as fit best into `window`, or else of a part of a
 /// round.
-fn draw_visits<'a>(kinds: &'a [KindDraw], room: Duration, rng: &mut FaultRng) -> Vec<Visit<'a>> {
-    let fitting = room.div_duration_f64(mean_turn(kinds));
-    let mut first = visits_of_round(kinds, 0);
+fn draw_visits<'a>(
+    generators: &'a [KindDraw],
+    window: Duration,
+    rng: &mut FaultRng,
+) -> Vec<Visit<'a>> {
+    let fitting = window.div_duration_f64(mean_turn(generators));
+    let mut first = visits_of_round(generators, 0);
     let rounds = (fitting / first.len() as f64).round() as usize;
 
     rng.shuffle(&mut first);
-    // Only the first round may be cut short, if the room is too small even at the highest speed.
+    // Only the first round may be cut short, if the window is too small even at the highest speed.
     first = part_of_round(first, (fitting * SPEEDUP_MAX) as usize);
-    first.truncate((room.as_millis() as u64 / TURN_MS_MIN).max(1) as usize);
+    // That has kept every kind and every place, which may still be too many for the shortest turns.
+    first.truncate((window.as_millis() as u64 / TURN_MS_MIN).max(1) as usize);
 
     let mut visits = order_in_passes(first, rng);
     for round in 1..rounds {
-        visits.extend(order_in_passes(visits_of_round(kinds, round), rng));
+        visits.extend(order_in_passes(visits_of_round(generators, round), rng));
     }
-    postpone_lost_answers(&mut visits, kinds);
+    postpone_lost_answers(&mut visits, generators);
     visits
 }
 
 /// Returns the visits of one round. An upgrade has a visit for each node, and comes in later rounds
 /// only if it can be rolled back.
-fn visits_of_round<'a>(kinds: &'a [KindDraw], round: usize) -> Vec<Visit<'a>> {
+fn visits_of_round<'a>(generators: &'a [KindDraw], round: usize) -> Vec<Visit<'a>> {
     let mut visits = Vec::new();
-    for (index, kind) in kinds.iter().enumerate().filter(|(_, it)| it.takes_turns) {
-        if kind.fault != FaultKind::Upgrade {
-            visits.push((index, kind));
-        } else if round == 0 || kind.place.options.can_roll_back {
-            visits.extend(std::iter::repeat_n((index, kind), kind.nodes.len()));
+    for (index, generator) in generators
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| it.takes_turns)
+    {
+        if generator.fault != FaultKind::Upgrade {
+            visits.push((index, generator));
+        } else if round == 0 || generator.place.options.can_roll_back {
+            visits.extend(std::iter::repeat_n(
+                (index, generator),
+                generator.nodes.len(),
+            ));
         }
     }
     visits
@@ -163,15 +187,16 @@ fn part_of_round(mut left: Vec<Visit>, count: usize) -> Vec<Visit> {
     chosen
 }
 
-fn loses_answers(kind: &KindDraw) -> bool {
-    kind.fault == FaultKind::LostAnswers && kind.place.edge.is_some()
+fn loses_answers(generator: &KindDraw) -> bool {
+    generator.fault == FaultKind::LostAnswers && generator.place.edge.is_some()
 }
 
-/// Orders a round in passes. Each pass visits the places in a new order, until no place has visits
-/// left.
+/// Orders a round in *passes*. Each pass visits every place that has visits left, in a new order.
 ///
-/// Lost responses come last on an edge, and kills do not come last at a service. So there is
-/// usually nothing left to do for [`postpone_lost_answers`], which would disturb the passes.
+/// A restart of a caller should not follow the last lost responses on its edge, and
+/// [`postpone_lost_answers`] enforces that. But its moves disturb the passes. So put lost responses
+/// last on an edge, and avoid a kill as the last fault of a service, which usually leaves nothing
+/// to move.
 fn order_in_passes<'a>(mut round: Vec<Visit<'a>>, rng: &mut FaultRng) -> Vec<Visit<'a>> {
     rng.shuffle(&mut round);
     round.sort_by_key(|(_, it)| (&it.place.name, loses_answers(it)));
@@ -196,8 +221,12 @@ fn order_in_passes<'a>(mut round: Vec<Visit<'a>>, rng: &mut FaultRng) -> Vec<Vis
 
 /// Moves the last lost responses on each edge behind the last restart of its caller. A program that
 /// does not reconnect is then still broken when the workload ends: a restart would have cured it.
-fn postpone_lost_answers(visits: &mut [Visit], kinds: &[KindDraw]) {
-    for (index, edge) in kinds.iter().enumerate().filter(|(_, it)| loses_answers(it)) {
+fn postpone_lost_answers(visits: &mut [Visit], generators: &[KindDraw]) {
+    for (index, edge) in generators
+        .iter()
+        .enumerate()
+        .filter(|(_, it)| loses_answers(it))
+    {
         let lost = visits.iter().rposition(|(other, _)| *other == index);
         let restart = visits.iter().rposition(|(_, it)| {
             // An edge claims its two services, the caller first.
@@ -209,56 +238,60 @@ fn postpone_lost_answers(visits: &mut [Visit], kinds: &[KindDraw]) {
     }
 }
 
-fn draw_lengths(kinds: &[KindDraw], visits: &[Visit], rng: &mut FaultRng) -> Vec<Turn> {
-    let short = LASTS.max(recovery(kinds));
+fn draw_turns(generators: &[KindDraw], visits: &[Visit], rng: &mut FaultRng) -> Vec<Turn> {
+    let short = LASTS.max(recovery(generators));
     let mut turns: Vec<Turn> = Vec::new();
-    for &(index, kind) in visits {
+    for &(index, generator) in visits {
         // A program backs off after an error, and only a few of its responses matter, such as the
         // response to COMMIT. So responses are lost for a long time.
-        let mean = match kind.fault {
+        let mean = match generator.fault {
             FaultKind::LostAnswers => short.max(2 * TURN),
             _ if rng.below(LONG_ONE_OF) == 0 => 3 * short,
             _ => short,
         };
 
-        // A role such as the leader may be vacant during the run. So a kind that has no other place
-        // makes its first fault sure, which then names its nodes.
-        let is_only_place = kinds.iter().filter(|it| it.fault == kind.fault).count() == 1;
-        let is_sure = is_only_place && turns.iter().all(|it| it.kind != index);
+        // Every kind must occur. So if a kind has no other place, its first turn is sure.
+        let of_same_kind = generators.iter().filter(|it| it.fault == generator.fault);
+        let is_only_place = of_same_kind.count() == 1;
+        let is_sure = is_only_place && turns.iter().all(|it| it.generator != index);
 
         // A system may survive single faults and still fail under two. To test that, let a long
         // fault overlap the next.
         let can_overlap = turns.last().is_some_and(|previous| {
-            let KindDraw { place, fault, .. } = kinds[previous.kind];
+            let KindDraw { place, fault, .. } = generators[previous.generator];
             let is_long = previous.lasts >= 2 * short;
-            is_long && !previous.is_early && !place.excludes(fault, kind.place, kind.fault)
+            is_long
+                && !previous.overlaps_previous
+                && !place.excludes(fault, generator.place, generator.fault)
         });
 
         // Lengths vary by a third, so short and long faults stay distinct.
         turns.push(Turn {
-            kind: index,
+            generator: index,
             at: Duration::ZERO,
             lasts: mean * rng.between(67, 133) as u32 / 100,
             is_sure,
-            is_early: can_overlap && !is_sure,
+            overlaps_previous: can_overlap && !is_sure,
         });
     }
     turns
 }
 
-/// Stretches or shortens the turns and the rest between them until they fill `room`. Returns the rest.
-fn fit(turns: &mut [Turn], mut rest: Duration, room: Duration) -> Duration {
+/// Stretches or shortens the turns and the rest between them until they fill `window`. Returns the
+/// rest.
+fn fit(turns: &mut [Turn], mut rest: Duration, window: Duration) -> Duration {
     let shortest = Duration::from_millis(LASTS_MS_MIN);
     loop {
-        let scale = room.div_duration_f64(line_up(turns, rest));
-        // Rounding must not undo the step, or the loop would never end.
+        let scale = window.div_duration_f64(line_up(turns, rest));
+        // With a scale just below 1, the product may round to the same rest again, and the loop
+        // would never end. So take off another nanosecond.
         rest = rest.mul_f64(scale).saturating_sub(Duration::from_nanos(1));
         for turn in &mut *turns {
             turn.lasts = turn.lasts.mul_f64(scale).max(shortest);
         }
 
         // The shortest faults cannot shrink, so the others may have to shrink again.
-        if line_up(turns, rest).as_millis() <= room.as_millis() {
+        if line_up(turns, rest).as_millis() <= window.as_millis() {
             return rest;
         }
     }
@@ -269,7 +302,7 @@ fn line_up(turns: &mut [Turn], rest: Duration) -> Duration {
     let mut previous = turns[0];
     for turn in &mut turns[1..] {
         let end = previous.at + previous.lasts;
-        turn.at = if turn.is_early {
+        turn.at = if turn.overlaps_previous {
             end - turn.lasts.min(previous.lasts / 2)
         } else {
             end + rest

@@ -1,4 +1,6 @@
-//! Generates the steps of an upgrade. Each step changes the version of one node.
+//! Generates the times and nodes of the fault `upgrade` in a random schedule. Each *step* restarts
+//! one node with the version that it does not have. So a node's first step upgrades it, and its
+//! second rolls it back.
 
 use super::{KindDraw, TimeSlot};
 use crate::rng::FaultRng;
@@ -6,24 +8,28 @@ use crate::schedule::options::{LASTS_MS_MIN, ScheduleOptions};
 use crate::vocabulary::{FaultKind, Node};
 
 /// Spreads the steps over the workload, so that the cluster has both versions for most of it.
-/// `index` is the position of `kind` among all kinds, by which a slot refers to it.
-pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
-    let KindDraw { rng, pace, .. } = kind;
-    let options = &kind.place.options;
-    let steps = draw_steps(kind.nodes.clone(), rng, options);
+/// `generator` has the state for the upgrades of one service, and `index` is its position among all
+/// generators.
+pub(super) fn timeline(index: usize, generator: &mut KindDraw) -> Vec<TimeSlot> {
+    let KindDraw { rng, pace, .. } = generator;
+    let options = &generator.place.options;
+    let steps = draw_steps(generator.nodes.clone(), rng, options);
+    // Divide the time in which faults may come, in milliseconds, evenly among the steps.
     let share = (pace.end - pace.start) / steps.len() as u64;
 
     let mut slots = Vec::new();
     for (number, node) in (0..).zip(steps) {
-        // An operator restarts a node as soon as it is down.
+        // Unless the user has set the length of faults, keep the node down as briefly as possible,
+        // as an operator would.
         let lasts = if options.has_length(FaultKind::Upgrade) {
             pace.draw_lasts(rng)
         } else {
             LASTS_MS_MIN
         };
+        // Begin at a random time in the second quarter of the step's share.
         let at = pace.start + number * share + rng.between(share / 4, share / 2);
         slots.push(TimeSlot {
-            kind: index,
+            generator: index,
             at: at.min(pace.end - lasts),
             lasts,
             // The schedule must contain every step.
@@ -34,8 +40,13 @@ pub(super) fn timeline(index: usize, kind: &mut KindDraw) -> Vec<TimeSlot> {
     slots
 }
 
-/// Returns the nodes in a random order. If rollbacks are allowed, some nodes are first upgraded and
-/// rolled back.
+/// Returns the node of each step. With the random order 2, 3, 1, the result can be:
+///
+/// ```text
+/// 2 3 1           rollbacks are not allowed
+/// 2 3 3 2 2 3 1   two nodes are upgraded and rolled back, and then all are upgraded
+/// 2 3 1 1 3 2     all nodes are upgraded and rolled back
+/// ```
 fn draw_steps(mut left: Vec<Node>, rng: &mut FaultRng, options: &ScheduleOptions) -> Vec<Node> {
     let mut order = Vec::new();
     while !left.is_empty() {
@@ -47,7 +58,7 @@ fn draw_steps(mut left: Vec<Node>, rng: &mut FaultRng, options: &ScheduleOptions
 
     let first_try = &order[..rng.between(1, order.len() as u64) as usize];
     let there_and_back = first_try.iter().chain(first_try.iter().rev());
-    // After a partial attempt and its rollback, upgrade all nodes.
+    // Every node must be upgraded at some time. A complete first try has already done that.
     let is_complete = first_try.len() == order.len();
     let second_try = order.iter().filter(|_| !is_complete);
     there_and_back.chain(second_try).copied().collect()

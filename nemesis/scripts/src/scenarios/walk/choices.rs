@@ -3,8 +3,18 @@
 //! A *move* takes some nodes *away*: it cuts them off, pauses them or kills them. It also brings
 //! back the nodes of the previous move, which makes it a *handover* from one majority to the next.
 //! A walk moves among the replicas of one service (`Ground::Replicas`), or among single nodes of
-//! all services (`Ground::WholeSystem`). The `word` of a group is the text by which steps refer to
-//! its nodes.
+//! all services (`Ground::WholeSystem`).
+//!
+//! To choose nodes is often to write steps that name them. For move 2 on five nodes:
+//!
+//! ```text
+//! cut2 = leader or any except cut1,with1
+//! with2 = any 1 except cut1,with1,cut2
+//! ```
+//!
+//! The result is a `Group`, whose `word` is the text by which later steps refer to it:
+//! `cut2,with2`. An `Absence` is a group with a fault. A restart is an absence too, which is healed
+//! soon. `self.gait.shares` has the round's probabilities, such as that of choosing the leader.
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use tribunal_adapter::Extent;
@@ -85,14 +95,15 @@ impl<'a> Walker<'a, '_> {
             return;
         }
 
-        // A limit on the nodes that are away would count both ends of a single link. So a link may
-        // be cut only if partitions have no limit, and every other limit counts only faults of its
-        // own kind (`by_themselves`).
-        let mut limited = service
+        // A cut link makes both its ends count as away, which could break any limit of the contract
+        // that counts partitioned nodes. So each kind of fault with a limit must be another kind
+        // than a partition, and must count only its own faults (`by_themselves`).
+        let mut kinds_with_limit = service
             .kinds
             .iter()
             .filter(|it| !service.allows_on_all(**it));
-        let can_cut_link = limited.all(|it| *it != Partition && service.by_themselves.contains(it));
+        let can_cut_link =
+            kinds_with_limit.all(|it| *it != Partition && service.by_themselves.contains(it));
 
         // Only the virtual network (`has_switch`) can cut one direction.
         if self.script.layout.has_switch && (!can_cut_link || self.chance(0.5)) {
@@ -103,8 +114,9 @@ impl<'a> Walker<'a, '_> {
         }
     }
 
-    /// Chooses the restart of the *pivots*, the nodes that stay through a handover, if the contract
-    /// has room for it.
+    /// Chooses a restart of the *pivots*, the nodes that stay through a handover, if the contract
+    /// has room for it. Only they know what the old majority has decided, and a restart tests
+    /// whether they have saved it.
     pub fn choose_pivots(
         &mut self,
         last: Option<&Absence<'a>>,
@@ -129,8 +141,9 @@ impl<'a> Walker<'a, '_> {
         ))
     }
 
-    /// Names nodes that are not `away`, by role if possible. Roles stay the same in a replay, where
-    /// elections end differently.
+    /// Names `size` nodes that are not `away`. If the service reports its leader, the first is
+    /// chosen by its role. A replay then hits the same roles, although its elections end
+    /// differently.
     pub fn choose(
         &mut self,
         name: &str,
@@ -142,6 +155,7 @@ impl<'a> Walker<'a, '_> {
             return self.choose_any(name, service, size, away);
         }
 
+        // With `or any`, the step does not wait for an election.
         let role = if self.chance(self.gait.shares.leader) {
             "leader or any"
         } else {
@@ -184,6 +198,7 @@ impl<'a> Walker<'a, '_> {
         group
     }
 
+    /// Adds a step that names nodes. The name ends with the number of the move, and is returned.
     fn name(&mut self, name: &str, choice: &str, except: &[&str]) -> String {
         let name = format!("{name}{}", self.number);
         self.script.name(&name, choice, except)

@@ -1,5 +1,7 @@
-//! The parameters of one round of the walk, the scenario that cuts off one minority after another.
-//! Each cut is a *move*, and a *hold* delays the packets of a link.
+//! Chooses the `Gait`, the parameters of one round of the walk. The walk cuts off one minority
+//! after another, and each cut is a *move*. Further ingredients are restarts, clients that contend
+//! for the same keys, and *holds*, in which the fault `held-links` stalls a connection for a
+//! moment.
 //!
 //! Most bugs need two or three similar moves in a row, and any other ingredient spoils those: a
 //! restart makes a deposed leader forget its clients, and holds slow down the elections. So a round
@@ -30,16 +32,16 @@ const THEMES: [Theme; 9] = [
     Theme::Mixed,
     Theme::Races,
 ];
-/// Every third round of `THEMES` is a race.
+/// Every third entry of `THEMES` is `Races`.
 const RACE_PERIOD: usize = 3;
 
-/// The longest hold of each race in turn, in failover times. Short holds reorder the most messages,
-/// and only long ones outlast a timeout.
+/// The longest hold in the first round of `Races`, the second, and so on, in failover times. Short
+/// holds reorder the most messages, and only long ones outlast a timeout.
 const HOLDS: [f64; 5] = [0.15, 0.6, 0.05, 1.5, 0.15];
 
-/// The range of gaps between contending operations. Two operations race if they are about one round
-/// trip apart, with or without a hold.
-const CONTEST_GAPS: Range<Duration> = Duration::from_millis(3)..Duration::from_millis(40);
+/// The range of gaps between two clients' operations on the same key. They interfere most if they
+/// are about one round trip apart, with or without a hold.
+const CONTENTION_GAPS: Range<Duration> = Duration::from_millis(3)..Duration::from_millis(40);
 
 /// The assumed failover time of a system that has shown no slower failover. Its request timeouts
 /// are rarely shorter.
@@ -57,11 +59,15 @@ const ROUND_TIME: Duration = Duration::from_secs(16);
 enum Theme {
     /// One leader after another is deposed. Each is reconnected when its successor is cut off.
     Leaders,
+    /// In most moves, the nodes that are not cut off restart.
     Restarts,
+    /// No node is cut off. Holds let messages overtake each other, and nodes may restart.
     Races,
+    /// Moves last a random time, so that timers run out.
     Timeouts,
     /// Moves and restarts come in the middle of elections.
     Haste,
+    /// Many cuts hit only one link or one direction, with a random choice of the other ingredients.
     Mixed,
 }
 
@@ -93,7 +99,8 @@ pub struct Gait {
 pub struct MoveShares {
     /// The leader, and not a follower, is chosen.
     pub leader: f64,
-    /// A sent message ends the previous move, instead of the usual wait.
+    /// The move comes without the usual wait, as soon as one of its targets has sent a message to
+    /// another node.
     pub haste: f64,
     /// A pause takes the place of the cut.
     pub pause: f64,
@@ -101,6 +108,7 @@ pub struct MoveShares {
     pub partial: f64,
     /// The cut resets connections, instead of holding their data.
     pub reset: f64,
+    /// Some nodes also restart.
     pub restart: f64,
 }
 
@@ -114,9 +122,10 @@ impl Gait {
 
         let theme = match THEMES[turn % THEMES.len()] {
             Theme::Races if !can_hold => Theme::Mixed,
-            // A walk through the whole system has no leaders and no majorities. It adds only
-            // overlapping faults to what the other scenarios try, so prefer the themes that have
-            // those.
+            // A walk through the whole system has no leaders to depose. Its only gain over the
+            // other scenarios is that faults overlap. So `Leaders` becomes `Restarts`, where
+            // restarts overlap cuts. The next round would repeat that theme, and becomes `Races`,
+            // where they overlap holds.
             Theme::Leaders if ground == Ground::WholeSystem => Theme::Restarts,
             Theme::Restarts if ground == Ground::WholeSystem && can_hold => Theme::Races,
             theme => theme,
@@ -138,7 +147,7 @@ impl Gait {
         };
         let holds = holds.filter(|_| can_hold).map(|it| failover.mul_f64(it));
         let has_contention = layout.can_contend && (holds.is_some() || rng.random());
-        let gap = log_uniform(rng, CONTEST_GAPS);
+        let gap = log_uniform(rng, CONTENTION_GAPS);
 
         Gait {
             pace,

@@ -1,7 +1,9 @@
-//! Records the calls of all nodes in one order, and splits each into its smallest changes.
+//! `Recording`: the file calls of all nodes in one order, each split into its smallest changes.
+//! From that, the harness works out which disks a power loss can leave.
 //!
-//! `tribunal crashes` keeps a full recording. A run keeps an *account* for each node instead: a
-//! recording that is reduced to the node's unsynced changes, which a power loss may discard.
+//! `tribunal crashes` keeps a full recording, and later tries a crash at many *crash points* in it.
+//! A run keeps an *account* for each node instead: a recording that is reduced to the node's
+//! unsynced changes, which the fault `power-loss` may discard.
 //!
 //! A *call* is a system call of a node, and a *step* is a change that reaches the disk completely
 //! or not at all. A crash happens between two calls, and loses steps. For a new file `log`:
@@ -12,6 +14,9 @@
 //!   write 5000 bytes at 0 of log   page 0, size 4096, page 1, size 5000
 //!   sync log                       a sync of the five steps above
 //! ```
+//!
+//! A mapped file changes without any call. Such a file is *watched*: before a call is recorded, the
+//! real file is compared with `latest`, and each page that differs becomes a step.
 
 mod account;
 mod layers;
@@ -59,12 +64,13 @@ pub struct Recording {
     pub(super) stage: RecordingStage,
     /// The positions in `calls` that mark the end of a phase.
     pub(super) phase_ends: BTreeSet<usize>,
-    /// The positions in `calls` that mark a crash point before a sync of another node. That node
-    /// may rely on a change that this node has not synced.
+    /// The positions of empty entries in `calls`, each a crash point of one service just before a
+    /// sync of another. For example, a database syncs "job 7 is in the queue", and the queue loses
+    /// power before it has synced job 7.
     pub(super) foreign_syncs: BTreeSet<usize>,
-    /// The files that the recording has met, by their identity on the real disk. This finds an open
+    /// Recorded files by their identity on the real disk. This finds an open
     /// file that has since lost its name.
-    pub(super) met: BTreeMap<FileId, InodeId>,
+    pub(super) by_identity: BTreeMap<FileId, InodeId>,
     pub(super) steps: Vec<Step>,
     /// The folders before the first call, and later files as they were created.
     pub(super) first: DiskImage,
@@ -85,11 +91,12 @@ pub(super) enum RecordingStage {
     Idle,
     /// The nodes are starting. No client waits for a response, so calls need no delay.
     Starting,
-    /// The cluster serves clients. Syncs are delayed, so that early responses can reach the
-    /// clients.
+    /// The cluster serves clients. Syncs are delayed, to expose a node that acknowledges a write
+    /// before its sync is done. The acknowledgement then reaches the client before the recording
+    /// has the sync, and a crash in between loses an acknowledged write.
     Serving,
-    /// The recording is an account, so calls are recorded without delay.
-    Following,
+    /// The recording is an account, and records calls without delay.
+    OpenAccount,
 }
 
 /// A call of a node, or changes that were found in a mapped file.
@@ -101,8 +108,10 @@ pub struct RecordedCall {
     pub text: String,
     /// The positions of the call's steps in the recording.
     pub steps: Range<usize>,
-    /// The time of the call. The earlier calls hold all changes made before the start of this
-    /// range, and none made after its end. `None` if the time is unknown.
+    /// The time of the call, by which a crash here is placed in the history. It is a range, because
+    /// comparing the watched files takes time. A change to such a file is in an earlier call if it
+    /// was made before the range, and in a later one if it was made after it. `None` if the time is
+    /// unknown.
     pub time: Option<Range<Instant>>,
     /// True if the call is a sync.
     pub is_sync: bool,
@@ -118,8 +127,8 @@ pub(super) struct Step {
 }
 
 impl Recording {
-    /// Returns whether this position in `calls` marks the end of the workload or of a node. Such an
-    /// entry changes nothing, but a crash can happen before it.
+    /// Returns whether this position in `calls` marks the end of a *phase*: of the workload, or of
+    /// a node's process. Such an entry changes nothing, but a crash can happen before it.
     pub fn is_phase_end(&self, call: usize) -> bool {
         self.phase_ends.contains(&call)
     }
@@ -165,7 +174,7 @@ impl Recording {
         }
         let about = file.metadata()?;
         let identity = FileId::of(&about);
-        if let Some(id) = self.met.get(&identity) {
+        if let Some(id) = self.by_identity.get(&identity) {
             return Some(*id);
         }
 
@@ -177,7 +186,7 @@ impl Recording {
             return None;
         }
         let id = self.create(about.mode());
-        self.met.insert(identity, id);
+        self.by_identity.insert(identity, id);
         Some(id)
     }
 
@@ -188,7 +197,7 @@ impl Recording {
         // The mapping keeps the inode in use, so the newest file with this inode is the mapped
         // file.
         let same_inode = self
-            .met
+            .by_identity
             .iter()
             .filter(|(identity, _)| identity.inode == inode);
         let newest = same_inode.max_by_key(|(identity, _)| identity.created);
@@ -216,17 +225,19 @@ impl Recording {
         self.notes.insert(REFUSED, None);
     }
 
-    /// Remembers a file that is about to lose or change its name.
-    pub(crate) fn meet(&mut self, node: usize, path: &Path) -> Option<InodeId> {
+    /// Returns the recorded file at `path`, which is about to lose or change its name. Remembers
+    /// its identity, so that `find_open` still finds it afterwards.
+    pub(crate) fn remember_identity(&mut self, node: usize, path: &Path) -> Option<InodeId> {
         let id = self.find(node, path)?;
         if let Ok(about) = fs::symlink_metadata(path) {
-            self.met.insert(FileId::of(&about), id);
+            self.by_identity.insert(FileId::of(&about), id);
         }
         Some(id)
     }
 
-    /// Returns whether the node may have just sent a response, which needs time to reach its client
-    /// before the next write.
+    /// Returns whether the node may have just sent a response, as it does after a sync or between
+    /// bursts of calls. The caller then delays the next write, so that a crash before that write
+    /// comes after the acknowledgement in the history.
     pub(crate) fn may_have_answered(&self) -> bool {
         if !self.is_serving() {
             return false;
@@ -290,13 +301,14 @@ impl Recording {
         });
     }
 
-    /// Records a write that the node is about to make.
+    /// Records a write that the node itself is about to make.
     pub(crate) fn write(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
-        // Write to a watched file here too. Otherwise the next comparison could come before the
-        // node's write, and undo it in the recording.
+        // The recording is ahead of the real file until the node has written. If a watched file
+        // were compared in that time, its old data would be recorded as a new change. So write the
+        // data to the real file in advance; the node then writes the same bytes again.
         //
-        // Leave an append to the node, because its data would be appended twice. The caller waits
-        // until the file has grown.
+        // That does not work for an append, whose data would be appended twice. The caller instead
+        // waits until the file has grown.
         let is_inside = offset + bytes.len() as u64 <= self.size(id);
         if let Some(watched) = self.watched.get(&id)
             && is_inside
@@ -322,7 +334,7 @@ impl Recording {
     fn add_page(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
         let end = offset + bytes.len() as u64;
         // True if a failed sync had dropped this page, which the write makes dirty again.
-        let was_dropped = self.redirty(id, offset / PAGE);
+        let was_dropped = self.mark_dirty(id, offset / PAGE);
         let inode = &self.latest.inodes[id];
         let page = inode.overwritten(offset, bytes);
 
@@ -343,10 +355,11 @@ impl Recording {
         }
         self.add_step(Some(id), Change::Resize(size));
 
-        // The kernel writes the page at the cut again.
-        if self.redirty(id, size / PAGE) {
+        // The kernel writes the page with the file's new end again, even if a failed sync had
+        // dropped it.
+        if self.mark_dirty(id, size / PAGE) {
             let page = Page::new(self.latest.inodes[id].page(size / PAGE));
-            // The step needs a range that identifies the page at the cut. One byte is enough.
+            // The step needs a range that identifies that page. One byte is enough.
             self.add_step(Some(id), Change::Page(size..size + 1, page));
         }
     }
@@ -413,11 +426,11 @@ impl Recording {
 
     /// Records one step that points each path at a file, or removes the path if the file is `None`.
     pub(crate) fn set_names(&mut self, node: usize, paths: &[(&Path, Option<InodeId>)]) {
-        let changes = paths.iter().filter_map(|(path, meaning)| {
+        let changes = paths.iter().filter_map(|(path, file)| {
             Some(NameChange {
                 folder: self.find(node, path.parent()?)?,
                 name: path.file_name()?.to_owned(),
-                meaning: *meaning,
+                meaning: *file,
             })
         });
         let changes: Vec<_> = changes.collect();

@@ -1,6 +1,11 @@
 //! Routes each intercepted call. Faults decide on the call first, and the recorder gets the calls
 //! that they let pass. The *recorder* tracks the node's changes to its files, to work out which
 //! disks a crash can leave.
+//!
+//! One thread receives all calls of a node, as seccomp *notices*, and must not wait for a fault. So
+//! a decision has up to two phases. `CallPhase::First` returns at once. If it says `Wait`, the call
+//! moves to a thread of its own for the second phase: `Held` until the fault whose trigger point it
+//! is has been installed, or `Late` for a slow disk.
 
 use std::collections::BTreeMap;
 use std::thread::{self, Scope};
@@ -18,9 +23,9 @@ use crate::disk::{CallPhase, CallReply, FaultyDisk};
 struct Dispatcher<'a> {
     listener: NotifyFd,
     disk: &'a FaultyDisk,
-    /// The replies that did not reach their threads, for calls that the harness has performed.
-    /// Before Linux 5.19, a signal ends the wait, and the thread repeats its call, which must not
-    /// take effect twice.
+    /// The replies that did not reach their threads, by thread id, for calls that the harness has
+    /// performed. Before Linux 5.19, a signal ends the wait, and the thread repeats its call, which
+    /// must not take effect twice.
     missed_replies: Mutex<BTreeMap<u32, (SystemCall, CallReply)>>,
 }
 
@@ -57,15 +62,15 @@ impl Dispatcher<'_> {
             return self.reply(&notice, disk.answer_async_setup(call.opens_optional_ring()));
         }
         // Skip the decoding unless a fault selects calls, or the disk counts them.
-        if !disk.is_choosing_calls() {
+        if !disk.needs_decoding() {
             return self.finish(notice, CallReply::Continue, threads);
         }
 
         let kind = call.decode(&disk.data);
-        // The `First` decision never blocks. `Wait` means that a fault holds the call back at its
-        // trigger point (`Held`), or delays it.
+        // A creation, rename or deletion can be a trigger point, but never fails or is delayed, so
+        // it has its own check. `answer` decides on syncs, writes and reads.
         let decision = match (call.decode_name_change(), kind) {
-            (Some(change), _) if disk.is_awaited(&change) => CallReply::Wait(CallPhase::Held),
+            (Some(change), _) if disk.count_and_hold(&change) => CallReply::Wait(CallPhase::Held),
             (_, FileCall::Other) => CallReply::Continue,
             _ => disk.answer(kind, CallPhase::First),
         };
@@ -96,7 +101,8 @@ impl Dispatcher<'_> {
 
         let mut current = NodeCall::new(call, recorded.node, recorder);
         let reply = match (decision, call.sync_scope()) {
-            // The recorder performs some calls itself, and then returns their result as the reply.
+            // seccomp does not show the result of a call. So the recorder performs writes, renames
+            // and the like itself, and their result becomes the reply.
             (CallReply::Continue, None) => current.record().unwrap_or(decision),
             (CallReply::Continue, Some(scope)) => {
                 let reply = current.reply_to_sync(&scope, recorder);
@@ -129,7 +135,8 @@ impl Dispatcher<'_> {
         let is_received = self.listener.respond(notice, reply);
         if !is_received && matches!(reply, CallReply::Return(_)) {
             let missed = (SystemCall::of(notice), reply);
-            self.missed_replies.lock().insert(notice.pid, missed);
+            let thread_id = notice.pid;
+            self.missed_replies.lock().insert(thread_id, missed);
         }
     }
 
@@ -137,10 +144,11 @@ impl Dispatcher<'_> {
     /// to pipes and sockets, which the signal's handler may make before the call is repeated.
     fn take_missed_reply(&self, call: SystemCall) -> Option<CallReply> {
         let mut missed = self.missed_replies.lock();
-        if !missed.contains_key(&call.process) || call.writes_to_socket_or_pipe() {
+        let thread_id = call.process;
+        if !missed.contains_key(&thread_id) || call.writes_to_socket_or_pipe() {
             return None;
         }
-        let (earlier, reply) = missed.remove(&call.process)?;
+        let (earlier, reply) = missed.remove(&thread_id)?;
         // Registers that a call does not use may differ, so compare only the first three arguments.
         let is_repeated =
             earlier.number == call.number && earlier.arguments[..3] == call.arguments[..3];

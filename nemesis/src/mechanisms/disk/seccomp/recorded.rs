@@ -1,10 +1,25 @@
-//! Translates system calls for a [`CallRecorder`], which tracks the nodes' changes to their files.
-//! Its recording shows which disks a crash can leave.
+//! Translates a node's intercepted system calls for a [`CallRecorder`], whose recording shows which
+//! disks a crash can leave. `tribunal crashes` keeps a full recording. The fault `power-loss` keeps
+//! an *account*, which has only the unsynced changes, and backs up the data that they destroy.
 //!
-//! A seccomp notice comes before its call, and nothing reports the result. So the harness performs
-//! writes and *calls on names* (renames, links, deletions and new folders) itself, and passes the
-//! kernel's result on. It assumes that the other calls succeed, and compares the files with the
-//! recording before it builds a disk.
+//! A seccomp notice comes before its call, and nothing reports the result. So calls are recorded in
+//! three ways:
+//!
+//! | calls | performed by | recorded |
+//! |---|---|---|
+//! | writes; renames, links, deletions and new folders (*calls on names*) | the harness, if it can | with their real result |
+//! | opens, truncations, and writes that the harness cannot perform | the node | as if they succeed |
+//! | `mmap`, and copies by the kernel such as `sendfile` | the node | by *watching* the file: comparing it with the recording at later calls |
+//!
+//! A wrong assumption does no harm, because the files are compared with the recording before a disk
+//! is built.
+//!
+//! In a container, a file of the image enters the data folder only when the overlay *copies it up*,
+//! at its first change. No call shows that, so `copy_up` forces it early, and `adopt_copies` adds
+//! the file to the recording.
+//!
+//! Most functions here return an `Option` only to stop early with `?`: if the file is not in the
+//! data folder, or the caller has died, there is nothing to record.
 
 mod attributes;
 mod caller;
@@ -60,7 +75,7 @@ pub(super) struct NodeCall<'a> {
     call: SystemCall,
     node: usize,
     recording: MutexGuard<'a, Recording>,
-    /// The file that the node is about to make longer with its own write, if any.
+    /// The file that this call appends to, if the harness could not perform the write for the node.
     growing: Option<GrowingFile>,
 }
 
@@ -83,12 +98,11 @@ fn reply_with(result: nix::Result<c_long>) -> CallReply {
 impl NodeCall<'_> {
     pub fn new(call: SystemCall, node: usize, recorder: &CallRecorder) -> NodeCall<'_> {
         let mut recording = recorder.lock();
-        // In a run, the recording is an *account* of only the unsynced changes, which begins at the
-        // node's first call.
+        // An account begins at the node's first call.
         recording.open_account();
-        // This thread is making another call, so any copy that the kernel was doing for it has
-        // ended.
-        recording.end_copies_of(call.process);
+        // The thread is making another call, so an earlier `sendfile` or the like has returned.
+        let thread_id = call.process;
+        recording.end_copies_of(thread_id);
         NodeCall {
             call,
             node,
@@ -133,7 +147,8 @@ impl NodeCall<'_> {
         if self.recording.is_idle() {
             return None;
         }
-        if let Some((_, verb, folders)) = ON_NAMES.iter().find(|it| it.0 == call.number) {
+        let on_names = ON_NAMES.iter().find(|(number, ..)| *number == call.number);
+        if let Some((_, verb, folders)) = on_names {
             return self.change_names(verb, folders);
         }
         if attributes::CALLS.contains(&call.number) {
@@ -142,19 +157,19 @@ impl NodeCall<'_> {
 
         match call.number {
             SYS_truncate => {
-                // In a container, first make the overlay copy the file from the image. The path is
-                // argument 0.
-                self.copy_up(CWD, 0);
-                let path = call.path_in(CWD, 0).canonicalize().ok()?;
+                let (path_argument, size) = (0, call.arguments[1]);
+                self.copy_up(CWD, path_argument);
+                let path = call.path_in(CWD, path_argument).canonicalize().ok()?;
                 let id = self.recording.find(self.node, &path)?;
-                self.recording.save_from(id, &path, call.arguments[1]);
-                self.resize(id, &path, call.arguments[1]);
+                self.recording.back_up_from(id, &path, size);
+                self.resize(id, &path, size);
             }
             SYS_ftruncate => self.resize_open(call.arguments[1])?,
-            SYS_fallocate if call.arguments[1] as i32 & !FALLOC_FL_KEEP_SIZE == 0 => {
-                let end = call.arguments[2].checked_add(call.arguments[3])?;
+            SYS_fallocate if call.only_allocates() => {
+                let [_, mode, offset, length, ..] = call.arguments;
+                let end = offset.checked_add(length)?;
                 // Only mode 0 extends the file. `FALLOC_FL_KEEP_SIZE` just reserves space.
-                if call.arguments[1] == 0 && end > file.metadata()?.len() {
+                if mode == 0 && end > file.metadata()?.len() {
                     self.resize_open(end)?;
                 }
             }
@@ -165,10 +180,11 @@ impl NodeCall<'_> {
             SYS_sendfile | SYS_copy_file_range | SYS_splice => self.copy()?,
             SYS_sync_file_range => drop(self.recording.notes.insert(NO_SYNC, file.path())),
             // A read-only mapping changes nothing.
-            SYS_mmap if call.arguments[2] as i32 & PROT_WRITE == 0 => {}
-            // Only persistent memory supports this flag (`man 2 mmap`). InnoDB tries it for its
-            // log, which would then be compared with the recording until the end.
-            SYS_mmap if call.arguments[3] as i32 & SYNCED_MAPPING == SYNCED_MAPPING => {
+            SYS_mmap if call.maps_read_only() => {}
+            // Only persistent memory supports `MAP_SYNC` (`man 2 mmap`), but InnoDB tries it for
+            // its log. The harness would not see the kernel's refusal, and would watch the log
+            // until the end, which slows every call. So give that refusal here.
+            SYS_mmap if call.maps_with_sync() => {
                 return Some(CallReply::Fail(EOPNOTSUPP));
             }
             // The remaining calls do not show their data, so watch the file for changes.
@@ -196,7 +212,7 @@ impl NodeCall<'_> {
         // The kernel refuses a read-only descriptor and a negative size.
         let (flags, _) = file.flags_and_position()?;
         if flags & O_ACCMODE != O_RDONLY && size as i64 >= 0 {
-            self.recording.save_from(id, &file.proc_link(), size);
+            self.recording.back_up_from(id, &file.proc_link(), size);
             self.resize(id, &file.path()?, size);
         }
         Some(())
@@ -212,14 +228,16 @@ impl NodeCall<'_> {
         let flags = self.call.open_flags()?;
         let mode = self.call.open_mode()?;
         let path = self.call.followed_path(0)?;
-        self.copy_up(self.call.arguments[0], 1);
+        let (folder_descriptor, path_argument) = (self.call.arguments[0], 1);
+        self.copy_up(folder_descriptor, path_argument);
         let name = self.recording.name_of(self.node, &path)?.display();
         // Add the file to the recording if it has come from an image or from outside the node.
         self.recording.adopt_copies(self.node, &path);
 
+        // An overlay marks a deleted file of the image with a special file, a whiteout.
         let is_deleted = is_whiteout_at(&path);
         // The call creates a file only if the name is free and its folder exists.
-        let is_free = is_deleted || !path.exists() && path.parent().is_some_and(Path::exists);
+        let is_free = is_deleted || (!path.exists() && path.parent().is_some_and(Path::exists));
         match self
             .recording
             .find(self.node, &path)
@@ -234,7 +252,7 @@ impl NodeCall<'_> {
             }
             // With `O_EXCL`, opening an existing file fails and truncates nothing.
             Some(id) if flags & (O_TRUNC | O_EXCL) == O_TRUNC && self.recording.size(id) > 0 => {
-                self.recording.save_from(id, &path, 0);
+                self.recording.back_up_from(id, &path, 0);
                 self.begin(format!("truncate {name}"));
                 self.recording.resize(id, 0);
             }
@@ -245,6 +263,23 @@ impl NodeCall<'_> {
 }
 
 impl SystemCall {
+    /// Returns whether a call of `fallocate` leaves the file's data alone, unlike one that punches
+    /// a hole.
+    fn only_allocates(self) -> bool {
+        let mode = self.arguments[1] as i32;
+        mode & !FALLOC_FL_KEEP_SIZE == 0
+    }
+
+    fn maps_read_only(self) -> bool {
+        let protection = self.arguments[2] as i32;
+        protection & PROT_WRITE == 0
+    }
+
+    fn maps_with_sync(self) -> bool {
+        let flags = self.arguments[3] as i32;
+        flags & SYNCED_MAPPING == SYNCED_MAPPING
+    }
+
     /// Returns the process to which the calling thread belongs.
     fn whole_process(self) -> Option<u32> {
         proc_field(self.process, "status", "Tgid:")?.parse().ok()

@@ -1,4 +1,20 @@
 //! An intercepted system call, and the files and paths that its arguments refer to.
+//!
+//! The harness cannot use a path as the node wrote it. A relative path starts at a folder
+//! descriptor of the node. And a container sees its files at other paths than the harness does, so
+//! a `ContainerView` must translate them (`view.outside`). These methods return a path argument:
+//!
+//! | method | as seen by | symbolic links |
+//! |---|---|---|
+//! | `resolved_path` | the harness | followed except at the end, as in `rename` |
+//! | `followed_path` | the harness | all followed, as in `open` |
+//! | `path_in` | the harness | followed only in a container |
+//! | `resolved_in_container` | the container | followed except at the end |
+//! | `in_container` | the container | not followed |
+//!
+//! A `folder_argument` is the position of the argument with the folder descriptor, which the path
+//! follows. `path_in` and `in_container` take the descriptor itself, so they also work for calls
+//! without one, such as `truncate`.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -15,8 +31,8 @@ use crate::disk::container::ContainerView;
 /// The maximum number of parts in a write (`IOV_MAX`). Linux refuses more.
 pub(super) const PARTS_MAX: u64 = 1024;
 
-/// The `at` forms of the calls on names. Each entry has a verb, and the positions of the call's
-/// folder arguments, each of which is followed by a path.
+/// The `at` forms of the calls that change the names in a folder. Each entry has the verb for
+/// reports, and the positions of the call's folder arguments, each of which is followed by a path.
 pub(super) const ON_NAMES: [(c_long, &str, &[usize]); 6] = [
     (libc::SYS_renameat, "rename", &[0, 2]),
     (libc::SYS_renameat2, "rename", &[0, 2]),
@@ -54,6 +70,7 @@ pub(super) const LEGACY: &[(c_long, ToModern)] = &[];
 /// An intercepted call of a process. An older call, such as `rename`, appears in its `at` form.
 #[derive(Clone, Copy)]
 pub(super) struct SystemCall {
+    /// The id of the calling thread.
     pub process: u32,
     pub number: c_long,
     pub arguments: Arguments,
@@ -113,46 +130,51 @@ impl SystemCall {
         }
     }
 
-    /// Returns the path in an argument. A relative path starts at the folder with the descriptor
-    /// `folder`.
-    pub fn path_in(self, folder: u64, argument: usize) -> PathBuf {
-        match self.in_container(folder, argument) {
+    /// Returns the path in an argument. A relative path starts at `folder_descriptor`.
+    pub fn path_in(self, folder_descriptor: u64, argument: usize) -> PathBuf {
+        match self.in_container(folder_descriptor, argument) {
             Some((view, path)) => view.outside(&view.resolve(&path)),
-            None => self.written_path(folder, argument),
+            None => self.written_path(folder_descriptor, argument),
         }
     }
 
-    /// Returns the resolved path in the argument after position `folder`. Unlike in `path_in`,
-    /// `folder` is the position of the argument with the descriptor. A symbolic link at the end of
-    /// the path is not followed.
-    pub fn resolved_path(self, folder: usize) -> Option<PathBuf> {
-        if let Some((view, path)) = self.resolved_in_container(folder) {
+    /// Returns the resolved path that follows `folder_argument`. A symbolic link at the end of the
+    /// path is not followed.
+    pub fn resolved_path(self, folder_argument: usize) -> Option<PathBuf> {
+        if let Some((view, path)) = self.resolved_in_container(folder_argument) {
             return Some(view.outside(&path));
         }
-        let path = self.written_path(self.arguments[folder], folder + 1);
+        let path = self.written_path(self.arguments[folder_argument], folder_argument + 1);
         Some(path.parent()?.canonicalize().ok()?.join(path.file_name()?))
     }
 
     /// Like `resolved_path`, but follows a symbolic link at the end if it leads to a file.
-    pub fn followed_path(self, folder: usize) -> Option<PathBuf> {
-        if let Some((view, path)) = self.in_container(self.arguments[folder], folder + 1) {
+    pub fn followed_path(self, folder_argument: usize) -> Option<PathBuf> {
+        let folder_descriptor = self.arguments[folder_argument];
+        if let Some((view, path)) = self.in_container(folder_descriptor, folder_argument + 1) {
             return Some(view.outside(&view.resolve(&path)));
         }
-        let path = self.resolved_path(folder)?;
+        let path = self.resolved_path(folder_argument)?;
         Some(path.canonicalize().unwrap_or(path))
     }
 
     /// Like [`SystemCall::resolved_path`], but returns the path as the container of the process
     /// sees it.
-    pub fn resolved_in_container(self, folder: usize) -> Option<(ContainerView, PathBuf)> {
-        let (view, path) = self.in_container(self.arguments[folder], folder + 1)?;
+    pub fn resolved_in_container(self, folder_argument: usize) -> Option<(ContainerView, PathBuf)> {
+        let folder_descriptor = self.arguments[folder_argument];
+        let (view, path) = self.in_container(folder_descriptor, folder_argument + 1)?;
         let resolved = view.resolve(path.parent()?).join(path.file_name()?);
         Some((view, resolved))
     }
 
     /// Returns the container of the process, and the absolute path of an argument inside it.
-    /// Returns `None` outside a container, and for a path that names a descriptor.
-    pub fn in_container(self, folder: u64, argument: usize) -> Option<(ContainerView, PathBuf)> {
+    /// Returns `None` outside a container. Also returns `None` for a path that stands for a
+    /// descriptor: an empty one (`AT_EMPTY_PATH`), or one such as `/proc/self/fd/3`.
+    pub fn in_container(
+        self,
+        folder_descriptor: u64,
+        argument: usize,
+    ) -> Option<(ContainerView, PathBuf)> {
         let view = ContainerView::of(self.process)?;
         let path = self.read_path(argument);
         if path.as_os_str().is_empty() || self.own_link(&path).is_some() {
@@ -162,18 +184,20 @@ impl SystemCall {
         if path.is_absolute() {
             return Some((view, path));
         }
-        let folder = fs::read_link(self.folder_link(folder)).ok()?;
+        let folder = fs::read_link(self.folder_link(folder_descriptor)).ok()?;
         Some((view, folder.join(path)))
     }
 
     /// Returns the path in an argument, joined to its folder in `/proc`, with no link resolved.
-    fn written_path(self, folder: u64, argument: usize) -> PathBuf {
-        let path = self.folder_link(folder).join(self.read_path(argument));
+    fn written_path(self, folder_descriptor: u64, argument: usize) -> PathBuf {
+        let path = self
+            .folder_link(folder_descriptor)
+            .join(self.read_path(argument));
         self.own_link(&path).unwrap_or(path)
     }
 
-    fn folder_link(self, folder: u64) -> PathBuf {
-        match (self.process, folder as i32) {
+    fn folder_link(self, folder_descriptor: u64) -> PathBuf {
+        match (self.process, folder_descriptor as i32) {
             (process, number @ 0..) => OpenFile { process, number }.proc_link(),
             // A negative descriptor, such as `AT_FDCWD`, means the working directory.
             (process, _) => PathBuf::from(format!("/proc/{process}/cwd")),

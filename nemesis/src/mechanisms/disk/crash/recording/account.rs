@@ -1,19 +1,29 @@
-//! A *recording* lists the file calls of nodes, split into their smallest changes (*steps*). An
-//! *account* is the recording of one running node, reduced to the changes that are not *safe* yet,
-//! which means durable. A power loss in a run uses it to discard unsynced data.
+//! Keeps what is needed to undo a node's unsynced changes, for the fault `power-loss`.
 //!
-//! An *image* is an in-memory copy of the data folder. The images of an account have every name and
-//! size, but only the *saved* pages: the pages that a call is about to overwrite, cut off or
-//! delete. All other pages are equal on every possible disk, so they stay in the real files.
+//! The node writes to its real files. The harness intercepts these system calls, and lists their
+//! smallest changes, the *steps*, in a `Recording`. `tribunal crashes` keeps all steps and all
+//! data. A run is too long for that, so it keeps an *account* for each node: a recording of only
+//! the steps that are not durable yet.
 //!
 //! ```text
 //!   first: the disk  ──  steps: the unsynced changes  ──>  latest: the real files
 //! ```
 //!
-//! A *write-back* applies the safe steps to `first`, and drops them. A *watched* file changes
-//! without calls, as a mapped file does, and is *followed* by comparing it with the account.
+//! `first` and `latest` are in-memory copies of the data folder. They have every name and size, but
+//! only the pages that a call overwrites, cuts off or deletes. Those are *backed up* just before
+//! the call. No power loss can change any other page, so it stays in the real file. For example:
 //!
-//! The methods here do nothing for the full recording of `tribunal crashes`, which has all pages.
+//! 1. The node is about to overwrite page 2 of `db`. `back_up` reads that page into both copies.
+//! 2. The write becomes a step, and changes `latest`. A power loss could now restore the page from
+//!    `first`.
+//! 3. The node syncs `db`. A later clean-up (`write_back.rs`) applies the step to `first`, and
+//!    frees the step and the page.
+//!
+//! A change that cannot be undone *counts as synced*. That favours the system under test, and never
+//! causes a false alarm. A *watched* file changes without calls, as a mapped file does, so its
+//! steps are found by comparing it with `latest`.
+//!
+//! The methods here do nothing for the full recording of `tribunal crashes`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -30,31 +40,33 @@ use crate::disk::crash::image::{Change, InodeId, Page, read_pages};
 /// about 20 ms.
 pub(super) const READ_MAX: u64 = 16 << 20;
 
+/// The position of an account's node in the recording. Unlike a full recording, it has only one.
+pub(super) const ONLY_NODE: usize = 0;
+
 /// The state that an account needs in addition to that of a full recording.
 #[derive(Debug, Default)]
 pub(crate) struct Account {
-    /// The numbers of the saved pages, for each file that calls have changed.
-    pub(super) saved: BTreeMap<InodeId, BTreeSet<u64>>,
+    /// The numbers of the backed-up pages, for each file that calls have changed.
+    pub(super) backed_up: BTreeMap<InodeId, BTreeSet<u64>>,
     /// The pages that count as clean after a failed sync, although the disk lacks them.
     pub(super) dropped: BTreeSet<(InodeId, u64)>,
-    /// The files whose former content could not be saved. The current call cannot be undone without
-    /// that content, so these files must count as synced.
-    pub(super) unsaved: Vec<InodeId>,
-    /// The name of a file that was too large to follow, and so has lost nothing.
-    pub(super) unfollowed: Option<String>,
+    /// The files whose former content could not be backed up. The current call cannot be undone
+    /// without that content, so these files must count as synced.
+    pub(super) without_backup: Vec<InodeId>,
+    /// The name of a watched file that was too large to compare. Its changes are unknown, so a
+    /// power loss leaves it whole, and reports that.
+    pub(super) too_large: Option<String>,
     pub(super) torn: Option<TornWrite>,
     /// True if the node has ever changed its data folder.
     pub(super) has_changes: bool,
-    /// The number of saved pages outside watched files. Each write-back recounts it, and each newly
-    /// saved page adds to it.
+    /// The number of backed-up pages outside watched files, for the limit on memory.
     pub(super) pages_held: usize,
-    /// The number of steps that the last write-back left. This count and the next two decide when
-    /// the next clean-up is due, by the growth since the last.
-    pub(super) steps_left: usize,
-    /// The number of watched files that the last search for unused watches left.
-    pub(super) watched_left: usize,
-    /// The number of files that were left when deleted files were last forgotten.
-    pub(super) files_left: usize,
+
+    // `limit_memory` has three clean-ups. Each is due when a count has grown enough since that
+    // clean-up last ran, so these fields keep the counts from then.
+    pub(super) steps_after_write_back: usize,
+    pub(super) watched_after_clean_up: usize,
+    pub(super) files_after_clean_up: usize,
 }
 
 /// The write during which the power fails. None of it has reached the real file.
@@ -90,8 +102,15 @@ impl Recording {
         self.account.as_mut().expect("only accounts get here")
     }
 
-    /// Opens the account, with the current files counting as safe. Every call tries this, because a
-    /// node may create its data folder itself.
+    /// Begins a call that the account adds by itself, and that needs no description. Returns the
+    /// number of earlier steps.
+    pub(super) fn begin_own_call(&mut self) -> usize {
+        self.begin_call(ONLY_NODE, String::new())
+    }
+
+    /// Opens the account, with the current files counting as synced. This fails while the data
+    /// folder does not exist, and a node may create that itself. So every intercepted call tries
+    /// it.
     pub(crate) fn open_account(&mut self) {
         // An account that is not idle is open already.
         if !self.is_account() || !self.is_idle() {
@@ -105,15 +124,16 @@ impl Recording {
             image.roots.push(root);
             self.first = image.clone();
             self.latest = image;
-            self.stage = RecordingStage::Following;
+            self.stage = RecordingStage::OpenAccount;
         }
     }
 
-    /// Lets all changes until the node's next call count as safe.
+    /// Empties the account. The node's next call opens it again, so all changes until then count as
+    /// synced.
     pub(crate) fn close_account(&mut self) {
         let has_changes = self.has_changes();
-        // Keep the note of a file whose content no call explains. The next power loss must still
-        // report it.
+        // Keep the note of a file that changed without a recorded call. The next power loss must
+        // still report that it could not test this file.
         let unexplained_file = self.unexplained_file.take();
         *self = Recording::new_account(self.folders[0].clone());
         self.account().has_changes = has_changes;
@@ -142,10 +162,10 @@ impl Recording {
             return;
         };
         // No call has changed this file yet, so take its size from the real file.
-        if !account.saved.contains_key(&id)
+        if !account.backed_up.contains_key(&id)
             && let Ok(about) = fs::metadata(path)
         {
-            account.saved.insert(id, BTreeSet::new());
+            account.backed_up.insert(id, BTreeSet::new());
             self.first.inodes[id].size = about.len();
             self.latest.inodes[id].size = about.len();
         }
@@ -153,27 +173,29 @@ impl Recording {
         self.compare(id);
     }
 
-    /// Saves the pages that contain `bytes`, unless the images already have them. Pages of zeros
-    /// need no saving.
-    pub(crate) fn save(&mut self, id: InodeId, path: &Path, bytes: Range<u64>) {
+    /// Backs up the pages that contain `bytes`, unless that was done before. Pages of zeros need no
+    /// backup.
+    pub(crate) fn back_up(&mut self, id: InodeId, path: &Path, bytes: Range<u64>) {
         let end = bytes.end.min(self.size(id));
         let Some(account) = &mut self.account else {
             return;
         };
-        let saved = account.saved.entry(id).or_default();
+        let backed_up = account.backed_up.entry(id).or_default();
         let numbers = bytes.start / PAGE..end.div_ceil(PAGE);
-        if numbers.clone().all(|number| saved.contains(&number)) {
+        if numbers.clone().all(|number| backed_up.contains(&number)) {
             return;
         }
 
         let Ok(pages) = File::open(path).and_then(|file| read_pages(&file, numbers)) else {
-            account.unsaved.push(id);
-            // `path` may be a descriptor's link in `/proc`, so report the file's real name.
+            account.without_backup.push(id);
+            // As with a file that changed without a recorded call, a power loss cannot test this
+            // one, and must say so. `path` may be a descriptor's link in `/proc`, so note the
+            // file's real name.
             self.unexplained_file = Some(fs::read_link(path).unwrap_or(path.to_owned()));
             return;
         };
         for (number, bytes) in pages {
-            if saved.insert(number) {
+            if backed_up.insert(number) {
                 let page = Page::new(&bytes);
                 self.first.inodes[id].pages.insert(number, page.clone());
                 self.latest.inodes[id].pages.insert(number, page);
@@ -182,10 +204,10 @@ impl Recording {
         }
     }
 
-    /// Saves the data that a call is about to cut off or delete. If there is too much, the call
-    /// reaches the disk at once, as any call may.
-    pub(crate) fn save_from(&mut self, id: InodeId, path: &Path, offset: u64) {
-        // A symbolic link has a `target`, and no pages to save.
+    /// Backs up the data from `offset` on, which a call is about to cut off or delete. If there is
+    /// too much, the call counts as synced. A real disk may also apply any call at once.
+    pub(crate) fn back_up_from(&mut self, id: InodeId, path: &Path, offset: u64) {
+        // A symbolic link has a `target`, and no pages to back up.
         if !self.is_account() || self.latest.inodes[id].target.is_some() {
             return;
         }
@@ -195,28 +217,30 @@ impl Recording {
             self.copy_permissions(id, path);
         }
 
-        let is_followed = self.watched.get(&id).is_none_or(|it| it.is_followed);
-        // A folder counts as saved only if it is empty.
-        let mut is_saved = self.latest.inodes[id].entries.is_empty();
+        let is_comparable = self.watched.get(&id).is_none_or(|it| it.is_comparable);
+        // A folder can be restored only if it is empty.
+        let mut can_back_up = self.latest.inodes[id].entries.is_empty();
         if path.is_file() {
             self.refresh(id, path);
-            is_saved = is_followed && File::open(path).is_ok_and(|file| is_small(&file, offset));
+            can_back_up =
+                is_comparable && File::open(path).is_ok_and(|file| is_small(&file, offset));
         }
 
-        if is_saved {
-            self.save(id, path, offset..u64::MAX);
+        if can_back_up {
+            self.back_up(id, path, offset..u64::MAX);
         } else {
-            self.account().unsaved.push(id);
+            self.account().without_backup.push(id);
         }
     }
 
-    /// Notes that the images have a page, because a call changes it. Returns whether a failed sync had
-    /// dropped it.
-    pub(super) fn redirty(&mut self, id: InodeId, number: u64) -> bool {
+    /// Notes that a call changes the page with this number. Its former content must not be backed
+    /// up after that. Returns whether a failed sync had dropped the page, which can now reach the
+    /// disk again.
+    pub(super) fn mark_dirty(&mut self, id: InodeId, number: u64) -> bool {
         let Some(account) = &mut self.account else {
             return false;
         };
-        account.saved.entry(id).or_default().insert(number);
+        account.backed_up.entry(id).or_default().insert(number);
         account.dropped.remove(&(id, number))
     }
 
@@ -240,19 +264,20 @@ impl Recording {
         }
     }
 
+    /// Keeps the write during which the power fails, so that the power loss can apply a part of it.
     pub(crate) fn tear_write(&mut self, id: InodeId, offset: u64, bytes: Vec<u8>) {
         if let Some(account) = &mut self.account {
             account.torn.get_or_insert(TornWrite { id, offset, bytes });
         }
     }
 
-    /// Stops watching a file. A file that was too large to follow counts as synced.
+    /// Stops watching a file. A file that was too large to compare counts as synced.
     pub(super) fn unwatch(&mut self, id: InodeId) {
         if let Some(watched) = self.watched.remove(&id)
-            && !watched.is_followed
+            && !watched.is_comparable
         {
-            self.account().unfollowed = Some(watched.name);
-            self.sync_files([id]);
+            self.account().too_large = Some(watched.name);
+            self.count_as_synced([id]);
         }
     }
 
@@ -265,6 +290,6 @@ impl Recording {
         // A recovery reads dropped pages from the cache, and cannot know that the disk lacks them.
         // Few stores survive that, so these pages count as synced after a restart.
         let dropped = take(&mut self.account().dropped);
-        self.sync_files(BTreeSet::from_iter(dropped.into_iter().map(|(id, _)| id)));
+        self.count_as_synced(BTreeSet::from_iter(dropped.into_iter().map(|(id, _)| id)));
     }
 }

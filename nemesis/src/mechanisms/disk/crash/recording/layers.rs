@@ -1,10 +1,18 @@
-//! Adds the files that an overlay has copied from an image into a data folder.
+//! Adds files to a recording that have appeared in a data folder without any recorded call.
 //!
-//! No call creates such a copy. A program cannot tell the copy from the original, so the recording
-//! treats it as present from the beginning.
+//! A `Recording` lists the system calls with which nodes change their files, to work out what a
+//! power loss can undo. It keeps two in-memory copies of the data folders: `first` from before
+//! those calls, and `latest` from after them. It must know a file before it can record a change to
+//! it.
 //!
-//! An *account* is the recording of one running node, reduced to its unsynced changes. It does the
-//! same with every file that comes from outside its node.
+//! A container's files are an overlay, whose upper layer is in the data folder, under `LAYERS`.
+//! When the container first changes a file of its image, the kernel copies that file into the upper
+//! layer. No call of the node shows that. A program cannot tell the copy from the original, so the
+//! recording *adopts* it: adds it to `first` and `latest`, as if it had always been there.
+//!
+//! `tribunal crashes` adopts only such copies. The recording of a run, called an *account*, also
+//! adopts any other unknown file in the data folder, such as one that another program has put
+//! there.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +23,8 @@ use crate::disk::container::is_layered;
 use crate::disk::crash::image::{InodeId, is_kept_at};
 
 impl Recording {
-    /// Adds a path in a layer, and the folders above it, as far as they exist and are unknown.
+    /// Adopts a path and the folders above it, as far as they exist and are unknown. `node` is the
+    /// position of the node in the recording.
     pub(crate) fn adopt_copies(&mut self, node: usize, path: &Path) {
         let Some(name) = self.name_of(node, path) else {
             return;
@@ -32,8 +41,7 @@ impl Recording {
         }
     }
 
-    /// Adds every unknown file in the layers of all nodes, such as the copies that a `chown`
-    /// causes.
+    /// Adopts all unknown files of all nodes. A `chown` in a container can cause many copies.
     pub(crate) fn adopt_all_copies(&mut self) {
         for node in 0..self.folders.len() {
             let mut left = vec![self.folders[node].clone()];
@@ -50,8 +58,7 @@ impl Recording {
         }
     }
 
-    /// Returns the entry of `folder` for `path`. If only the real folder has it, first adds it to
-    /// both of the recording's copies of the disk, `first` and `latest`.
+    /// Returns the entry of `folder` for `path`. If only the real folder has it, adopts it first.
     fn find_or_adopt(&mut self, folder: InodeId, path: &Path) -> Option<InodeId> {
         let name = path.file_name()?;
         if let Some(id) = self.latest.inodes[folder].entries.get(name) {
@@ -62,19 +69,22 @@ impl Recording {
             return None;
         }
 
-        // The program that put the file there may have synced it, so a power loss must not remove
-        // it. That could happen if an unsynced step has changed the folder or its name, so count
-        // the folder as synced.
-        if self.is_account() && self.find_renamed_files().contains(&folder) {
-            self.sync_files([folder]);
+        // Only an account adopts the files of other programs. Such a program may have synced its
+        // file, so a power loss must not remove it. That could happen if it undid an unsynced
+        // change to the folder's entries, or to the folder's own name. So count those changes as
+        // synced.
+        if self.is_account() && self.files_with_unsynced_names().contains(&folder) {
+            self.count_as_synced([folder]);
         }
 
+        // Both copies must number their files alike. Even a failed import may have added some
+        // files, so copy them to `first` before checking the result.
         let imported = self.latest.import(path);
         self.first.inodes.copy_new(&self.latest.inodes);
 
         let id = imported.ok()?;
-        for image in [&mut self.first, &mut self.latest] {
-            let entries = &mut image.inodes[folder].entries;
+        for copy in [&mut self.first, &mut self.latest] {
+            let entries = &mut copy.inodes[folder].entries;
             entries.entry(name.to_owned()).or_insert(id);
         }
         Some(id)

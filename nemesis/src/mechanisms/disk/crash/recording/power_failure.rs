@@ -1,9 +1,18 @@
-//! Applies a power failure to the real files of a dead node. The node's *account*, which is the
-//! recording of its unsynced changes, says which disks are possible. An account has only one node,
-//! whose position is 0.
+//! Undoes unsynced changes in the real files of a dead node, for the fault `power-loss`.
 //!
-//! *Saved* pages are those whose earlier content the account has kept. *Dropped* pages are those
-//! that a failed sync has marked as clean, although the disk lacks them.
+//! While the node ran, the harness kept its *account*: a `Recording` of the node's system calls,
+//! split into *steps*, the smallest changes that a disk can lose. The account has in-memory copies
+//! of the data folder before those steps (`first`) and after them (`latest`). The copies have only
+//! the *backed-up* pages, which were read before a call changed them.
+//!
+//! `lose_power` goes like this:
+//!
+//! 1. `compare_with_files` brings the account up to date. A file that differs from `latest` cannot
+//!    be restored, so it counts as synced.
+//! 2. `draw_crash` chooses the steps to lose.
+//! 3. `disk_after` applies all other steps to a copy of `first`.
+//! 4. `describe_loss` sums up the difference for the report, and `put_in_place` changes the real
+//!    files.
 
 mod in_place;
 #[cfg(all(test, target_os = "linux"))]
@@ -16,7 +25,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::Recording;
-use super::account::{READ_MAX, TornWrite};
+use super::account::{ONLY_NODE, READ_MAX, TornWrite};
 use crate::disk::calls::{EMPTY, PAGE};
 use crate::disk::crash::dependencies::{Dependencies, DiskModel};
 use crate::disk::crash::image::{DiskImage, InodeId};
@@ -64,20 +73,21 @@ impl Recording {
         extent: LossExtent,
         rng: &mut FaultRng,
     ) -> io::Result<DiskLoss> {
-        // The account is still closed if the node has made no call.
+        // An account is idle until it is opened, which reads the names and sizes of the files. The
+        // node's first call does that, but there may have been none.
         self.open_account();
         self.compare_with_files();
 
         let mut loss = DiskLoss::default();
         // A mapped or copied file was too large to compare with the account, so it loses nothing.
-        if let Some(name) = &self.account().unfollowed {
+        if let Some(name) = &self.account().too_large {
             let limit = READ_MAX >> 20;
             loss.untested = Some(format!(
                 "{name} has more than {limit} MiB, and is mapped or copied by the kernel"
             ));
         }
         if let Some(path) = self.unexplained_file.take() {
-            let name = self.name_of(0, &path).unwrap_or(&path).display();
+            let name = self.name_of(ONLY_NODE, &path).unwrap_or(&path).display();
             loss.untested = Some(format!("{name} changed in a way that was not recorded"));
         }
 
@@ -103,6 +113,7 @@ impl Recording {
             return;
         }
 
+        // Watched files change without calls, as mapped files do. Record their last changes.
         self.compare_watched();
         for id in Vec::from_iter(self.watched.keys().copied()) {
             self.unwatch(id);
@@ -112,10 +123,12 @@ impl Recording {
         self.write_back();
         self.adopt_all_copies();
 
-        // Another program may have filled a file that the node has only created. Give every file
-        // whose name has changed an entry in `saved`, so that its size is compared below.
-        for id in self.find_renamed_files() {
-            self.account().saved.entry(id).or_default();
+        // The loop below compares only the files in `backed_up`, which the node has written to. But
+        // the node may have only created a file, which another program then filled. Undoing that
+        // creation would destroy the other program's data. So also compare each file whose name is
+        // not durable.
+        for id in self.files_with_unsynced_names() {
+            self.account().backed_up.entry(id).or_default();
         }
 
         // A step can only be undone if it was the last change to its file. So a file that differs
@@ -126,7 +139,7 @@ impl Recording {
                 self.forget_missing(id, &path);
             } else if !self.has_content_of(id, &path).unwrap_or(false) {
                 self.account().dropped.retain(|(file, _)| *file != id);
-                self.sync_files([id]);
+                self.count_as_synced([id]);
                 self.unexplained_file = Some(path);
             }
         }
@@ -135,18 +148,18 @@ impl Recording {
     /// Removes the name of a recorded file that does not exist. Either a kill came before its
     /// creation, or another program has deleted it.
     fn forget_missing(&mut self, id: InodeId, path: &Path) {
-        self.begin_call(0, String::new());
-        self.set_names(0, &[(path, None)]);
+        self.begin_own_call();
+        self.set_names(ONLY_NODE, &[(path, None)]);
         // A file with content was certainly created, so another program has deleted it. Its content
         // is gone, so the deletion must not be undone.
         if self.size(id) > 0 {
-            self.sync_files([id]);
+            self.count_as_synced([id]);
         }
     }
 
-    /// Returns whether the real file matches the recording in its size and its saved pages.
+    /// Returns whether the real file matches the recording in its size and its backed-up pages.
     fn has_content_of(&mut self, id: InodeId, path: &Path) -> io::Result<bool> {
-        let Some(saved) = self.account().saved.get(&id).cloned() else {
+        let Some(backed_up) = self.account().backed_up.get(&id).cloned() else {
             return Ok(true);
         };
         if !path.symlink_metadata()?.is_file() {
@@ -154,7 +167,7 @@ impl Recording {
         }
 
         let (file, inode) = (File::open(path)?, &self.latest.inodes[id]);
-        for number in saved {
+        for number in backed_up {
             let mut page = EMPTY;
             file.read_at(&mut page, number * PAGE)?;
             if page != inode.page(number) {
@@ -164,20 +177,22 @@ impl Recording {
         Ok(file.metadata()?.len() == inode.size)
     }
 
-    /// Chooses the changes to lose. Uses only the model `ext4`, because a store may refuse a disk
-    /// with zeros.
+    /// Chooses the steps to lose, by the rules of ext4. `tribunal crashes` also has weaker rules,
+    /// under which a file can get its new size without the appended data, and so end in zeros. A
+    /// correct store may refuse to start from such a file, so a run avoids them.
     fn draw_crash(&mut self, extent: LossExtent, rng: &mut FaultRng) -> CrashState {
         let torn_start = self.steps.len();
         // If the power failed during a write, add that write, of which only the first part arrives.
         let torn_rest = self.add_torn_write(rng).unwrap_or(torn_start);
-        self.add_phase_end(0);
+        // A crash lies just before a call, so add an empty call at the end.
+        self.add_phase_end(ONLY_NODE);
         let call = self.calls.len() - 1;
 
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let unsynced = rules.unsynced(self, call);
         let mut lost = unsynced.clone();
-        // With dropped pages, lose everything. Otherwise a new size could arrive without its
-        // dropped page.
+        // A failed sync may have *dropped* pages, which then never reach the disk. In that case,
+        // lose everything. Otherwise a new size could arrive without its dropped page.
         if extent == LossExtent::Drawn && self.account().dropped.is_empty() {
             lost = draw_loss(&rules, &self.steps, &unsynced, rng);
         }
@@ -191,6 +206,7 @@ impl Recording {
             model: rules.model,
             unsynced,
             lost,
+            // This field tears a single step. The torn write is already split into whole steps.
             torn: None,
         }
     }
@@ -211,7 +227,7 @@ impl Recording {
         // Keep the present content of the pages that the write covers, because a part of the write
         // is lost.
         self.refresh(id, &path);
-        self.save(id, &path, offset..offset + length);
+        self.back_up(id, &path, offset..offset + length);
 
         // An append can end at any byte, but an overwritten page arrives whole or not at all. A
         // preallocated log relies on that to tell a torn record from a damaged record.
@@ -224,7 +240,7 @@ impl Recording {
         }
 
         let cut = end - offset;
-        self.begin_call(0, String::new());
+        self.begin_own_call();
         self.add_pages(id, offset, &bytes[..cut as usize]);
         let rest = self.steps.len();
         self.add_pages(id, offset + cut, &bytes[cut as usize..]);
@@ -259,11 +275,16 @@ impl Recording {
     /// Returns the difference in size, plus the number of changed bytes in the part that both
     /// versions have.
     fn count_lost_bytes(&mut self, id: InodeId, disk: &DiskImage) -> u64 {
-        let saved = self.account().saved.get(&id).cloned().unwrap_or_default();
+        let backed_up = self
+            .account()
+            .backed_up
+            .get(&id)
+            .cloned()
+            .unwrap_or_default();
         let (before, after) = (&self.latest.inodes[id], &disk.inodes[id]);
 
         let mut lost = before.size.abs_diff(after.size);
-        for number in saved
+        for number in backed_up
             .into_iter()
             .filter(|it| before.page(*it) != after.page(*it))
         {

@@ -1,11 +1,15 @@
-//! Finds the changes whose data no call shows: writes to mapped memory, and copies by the kernel.
+//! Records the changes to files whose data no system call shows.
 //!
-//! Such a file is *watched*: it is compared with the recording before every call of any node. Each
-//! page that differs becomes a call of its own. The time of that call is unknown, so no crash is
-//! planned there.
+//! A `Recording` lists the intercepted file calls of nodes, to work out what a power loss can undo.
+//! But a write to mapped memory is no call. And in a *copy* by the kernel, such as `sendfile` or
+//! `copy_file_range`, the harness sees the call without its data.
 //!
-//! An *account* is the recording of one running node, reduced to its unsynced changes. It compares
-//! the file only before a call on the same file, and at a power failure.
+//! So such a file is *watched*: it is compared with `latest`, the recording's in-memory copy of the
+//! data folders. Each page that differs is recorded like a call of its own. The time of that change
+//! is unknown, so no crash is planned there.
+//!
+//! `tribunal crashes` compares before every call of any node. The recording of a run, called an
+//! *account*, compares a file only before a call on the same file, and at a power failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -29,11 +33,11 @@ pub(crate) struct WatchedFile {
     /// The processes that have mapped the file. Without any, the file changes only during a copy.
     mapped_by: BTreeSet<u32>,
     /// The time at which a call last asked to map the file or to copy into it.
-    last_call: Instant,
-    /// False if the file is too large for an account to follow.
-    pub(super) is_followed: bool,
-    /// True if the file has ever had a name. A file without a name can get one only if it never had
-    /// one (`O_TMPFILE`).
+    last_use: Instant,
+    /// False if the file is too large for an account to compare. Its changes then count as synced.
+    pub(super) is_comparable: bool,
+    /// True if the file has ever had a name. If it then has none, it is deleted for good. In
+    /// contrast, a file from `O_TMPFILE` begins without a name, and may still get one.
     had_name: bool,
     /// The threads that are copying into the file with `O_DSYNC`, with the start time of each copy.
     synced_copies: BTreeMap<u32, Instant>,
@@ -65,31 +69,33 @@ impl Recording {
         path: &Path,
     ) -> Option<()> {
         if let Some(watched) = self.watched.get_mut(&id) {
-            watched.last_call = Instant::now();
+            watched.last_use = Instant::now();
             return Some(());
         }
 
-        // An account opens the file read-only, because the node may want to execute a program that
-        // it has copied.
+        // A full recording may apply a node's write to the file in advance (`Recording::write`),
+        // and so needs to write. An account must open the file read-only. The node may have copied
+        // a program, and Linux refuses to execute a file that is open for writing (ETXTBSY).
         let file = File::options()
             .read(true)
             .write(!self.is_account())
             .open(path)
             .ok()?;
-        // An account follows a file only if the whole file, from offset 0, is small enough to read.
-        let is_followed = !self.is_account() || is_small(&file, 0);
-        // Any page may change without warning, so save the present content of all pages.
-        if is_followed {
+        // An account compares a file only if the whole file, from offset 0, is small enough to
+        // read.
+        let is_comparable = !self.is_account() || is_small(&file, 0);
+        // Any page may change without warning, so keep the present content of all pages.
+        if is_comparable {
             self.refresh(id, path);
-            self.save(id, path, 0..u64::MAX);
+            self.back_up(id, path, 0..u64::MAX);
         }
 
         self.watched.insert(
             id,
             WatchedFile {
-                is_followed,
+                is_comparable,
                 mapped_by: BTreeSet::new(),
-                last_call: Instant::now(),
+                last_use: Instant::now(),
                 had_name: file.metadata().ok()?.nlink() > 0,
                 node,
                 name,
@@ -115,7 +121,8 @@ impl Recording {
         }
     }
 
-    /// Like `compare`, but also stops watching a file that only copies have changed.
+    /// Like `compare`, but also stops watching a file that no process has mapped. Such a file
+    /// changes only in a copy, and the call of the next copy watches it again.
     pub(super) fn compare_before_sync(&mut self, id: InodeId) {
         self.compare(id);
         if self
@@ -131,7 +138,7 @@ impl Recording {
     /// because newer files may still be waiting for their mapping or their copy.
     pub(super) fn unwatch_unused(&mut self) {
         let mut older = Vec::from_iter(&self.watched);
-        older.sort_by_key(|(_, watched)| watched.last_call);
+        older.sort_by_key(|(_, watched)| watched.last_use);
         older.truncate(older.len() / 2);
 
         let mut maps = BTreeMap::new();
@@ -192,8 +199,8 @@ impl Recording {
     }
 
     fn record_changes(&mut self, id: InodeId, watched: &mut WatchedFile) {
-        watched.is_followed &= !self.is_account() || is_small(&watched.file, 0);
-        if !watched.is_followed {
+        watched.is_comparable &= !self.is_account() || is_small(&watched.file, 0);
+        if !watched.is_comparable {
             return;
         }
 

@@ -1,10 +1,19 @@
-//! Keeps an account small. An *account* is the recording of a running node's unsynced changes. A
-//! *step* is one smallest change, and is *safe* once a sync has made it durable. A *write-back*
-//! applies the safe steps to the account's disk image, and frees the pages that no other step
-//! needs.
+//! Limits the memory that the fault `power-loss` needs during a run.
 //!
-//! A *watched* file changes without calls, as a mapped file does. It is also *followed* if it is
-//! small enough to compare with the account.
+//! To undo unsynced changes, the harness keeps an *account* for each node: a `Recording` whose
+//! field `account` is set. It has these parts:
+//!
+//! - `first`, an in-memory copy of the data folder as it is on the disk.
+//! - `steps`, the smallest changes that the node's system calls have made since. A step is *safe*
+//!   once a sync has made it durable.
+//! - `latest`, a copy with all steps applied.
+//!
+//! Both copies have only the *backed-up* pages, whose former content was read before a call changed
+//! them. A *write-back* applies the safe steps to `first` and drops them. It then frees the pages
+//! that no power loss can change any more.
+//!
+//! A *watched* file changes without calls, as a mapped file does. Its steps are found by comparing
+//! it with `latest`, so all its pages stay backed up, unless it is too large to compare.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -14,8 +23,9 @@ use crate::disk::calls::PAGE;
 use crate::disk::crash::dependencies::{Dependencies, DiskModel};
 use crate::disk::crash::image::{Change, InodeId};
 
-/// The maximum number of steps and saved pages, which take 64 MiB at most. Beyond that, the files
-/// with the most steps reach the disk without a sync, as they do when the kernel's cache is full.
+/// The maximum number of steps and backed-up pages, which take 64 MiB at most. Beyond that, the
+/// files with the most steps reach the disk without a sync, as they do when the kernel's cache is
+/// full.
 pub(super) const HELD_MAX: usize = 16_384;
 
 /// The number of new watched files that triggers a search for unused watches. It is small, because
@@ -32,36 +42,35 @@ impl Recording {
         let Some(account) = &mut self.account else {
             return;
         };
-        // The former content of these files could not be saved. Their changes cannot be undone, so
-        // they must count as synced.
-        let unsaved = take(&mut account.unsaved);
-        // `steps_left` is the number of steps that the last write-back left.
-        let is_due =
-            self.steps.len() >= 2 * account.steps_left + BATCH || self.calls.len() >= HELD_MAX;
+        // The former content of these files could not be backed up. Their changes cannot be undone,
+        // so they must count as synced.
+        let without_backup = take(&mut account.without_backup);
+        let is_due = self.steps.len() >= 2 * account.steps_after_write_back + BATCH
+            || self.calls.len() >= HELD_MAX;
         let is_full = self.steps.len() + account.pages_held > HELD_MAX;
 
-        if is_due || is_full || !unsaved.is_empty() {
-            self.sync_files(unsaved);
+        if is_due || is_full || !without_backup.is_empty() {
+            self.count_as_synced(without_backup);
         }
         // If the write-back has not freed half of the limit, force the busiest files to the disk.
         if is_full && self.steps.len() + self.account().pages_held > HELD_MAX / 2 {
-            self.sync_files(self.find_busiest_files());
+            self.count_as_synced(self.find_busiest_files());
         }
-        if self.watched.len() >= self.account().watched_left + WATCHED_BATCH {
+        if self.watched.len() >= self.account().watched_after_clean_up + WATCHED_BATCH {
             self.unwatch_unused();
-            self.account().watched_left = self.watched.len();
+            self.account().watched_after_clean_up = self.watched.len();
         }
-        if self.first.inodes.by_id.len() >= 2 * self.account().files_left + BATCH {
+        if self.first.inodes.by_id.len() >= 2 * self.account().files_after_clean_up + BATCH {
             self.forget_deleted_files();
         }
     }
 
-    /// Records a sync of each file, which also covers everything that any sync commits, and then
-    /// writes back.
-    pub(super) fn sync_files(&mut self, files: impl IntoIterator<Item = InodeId>) {
+    /// Pretends that the node has synced these files, and then writes back. On ext4, any sync
+    /// commits the journal, so all earlier creations, renames, deletions and truncations become
+    /// safe too.
+    pub(super) fn count_as_synced(&mut self, files: impl IntoIterator<Item = InodeId>) {
         for id in files {
-            // An account has only node 0, and its calls need no description.
-            let began = self.begin_call(0, String::new());
+            let began = self.begin_own_call();
             self.sync(Some(id), 0..u64::MAX, began);
         }
         self.write_back();
@@ -87,7 +96,7 @@ impl Recording {
         busiest
     }
 
-    /// Applies the safe steps to the first image, which represents the disk, and drops them.
+    /// Applies the safe steps to `first`, and drops them.
     pub(super) fn write_back(&mut self) {
         self.account().has_changes = self.has_changes();
         let are_safe = self.find_safe_steps();
@@ -99,12 +108,12 @@ impl Recording {
             }
         }
         self.calls.clear();
-        self.account().steps_left = self.steps.len();
+        self.account().steps_after_write_back = self.steps.len();
         self.free_pages();
     }
 
     fn find_safe_steps(&self) -> Vec<bool> {
-        // A power loss in a run always uses this model.
+        // A power loss in a run always follows the rules of ext4.
         let rules = Dependencies::new(self, DiskModel::Ext4);
         let mut are_safe = Vec::from_iter((0..self.steps.len()).map(|step| rules.is_safe(step)));
 
@@ -124,34 +133,39 @@ impl Recording {
 
     /// Returns the files that an unsynced step gives a name to or takes a name from, and the
     /// folders of these names.
-    pub(super) fn find_renamed_files(&self) -> BTreeSet<InodeId> {
+    pub(super) fn files_with_unsynced_names(&self) -> BTreeSet<InodeId> {
         let mut files = BTreeSet::new();
         for step in &self.steps {
             if let Change::Names(changes) = &step.change {
                 for change in changes {
                     files.insert(change.folder);
-                    // `meaning` is the file that gets the name. The next line adds the file that
-                    // had it.
-                    files.extend(change.meaning);
-                    files.extend(self.first.inodes[change.folder].entries.get(&change.name));
+                    let new_file = change.meaning;
+                    let former_file = self.first.inodes[change.folder].entries.get(&change.name);
+                    files.extend(new_file);
+                    files.extend(former_file);
                 }
             }
         }
         files
     }
 
-    /// Frees the pages that are equal on all possible disks.
+    /// Frees the backed-up pages that no power loss can change. These pages must stay:
+    ///
+    /// - All pages of a file whose name is not durable. If its deletion or replacement is undone,
+    ///   the backup is all that is left of it.
+    /// - All pages of a file with another unsynced change, such as a truncation.
+    /// - All pages of a watched file that is compared.
+    /// - The pages that an unsynced write has changed.
+    /// - The *dropped* pages, which a failed sync has marked as clean although the disk lacks them.
     fn free_pages(&mut self) {
         // A deleted file changes no disk any more.
         self.watched.retain(|_, watched| !watched.is_deleted());
 
-        let followed = self.watched.iter().filter(|(_, it)| it.is_followed);
-        let followed = BTreeSet::from_iter(followed.map(|(id, _)| *id));
-        // Files in `whole` keep all their saved pages. Other files keep only those in `pages`.
-        let mut whole = self.find_renamed_files();
-        whole.extend(&followed);
-        // A failed sync has marked the dropped pages as clean, although the disk lacks them. They
-        // must stay.
+        let compared = self.watched.iter().filter(|(_, it)| it.is_comparable);
+        let compared = BTreeSet::from_iter(compared.map(|(id, _)| *id));
+        // Files in `whole` keep all their pages. Other files keep only those in `pages`.
+        let mut whole = self.files_with_unsynced_names();
+        whole.extend(&compared);
         let mut pages = self.account().dropped.clone();
         for step in &self.steps {
             match (step.inode, &step.change) {
@@ -162,8 +176,8 @@ impl Recording {
             };
         }
 
-        let mut saved = take(&mut self.account().saved);
-        for (id, numbers) in saved.iter_mut().filter(|(id, _)| !whole.contains(id)) {
+        let mut backed_up = take(&mut self.account().backed_up);
+        for (id, numbers) in backed_up.iter_mut().filter(|(id, _)| !whole.contains(id)) {
             numbers.retain(|number| pages.contains(&(*id, *number)));
             for image in [&mut self.first, &mut self.latest] {
                 image.inodes[*id]
@@ -171,21 +185,22 @@ impl Recording {
                     .retain(|number, _| numbers.contains(number));
             }
         }
-        saved.retain(|id, numbers| whole.contains(id) || !numbers.is_empty());
+        backed_up.retain(|id, numbers| whole.contains(id) || !numbers.is_empty());
 
-        // Watched and dropped pages are not counted, because no write-back would free them.
-        let unwatched = saved.iter().filter(|(id, _)| !followed.contains(id));
-        let count: usize = unwatched.map(|(_, numbers)| numbers.len()).sum();
+        // Do not count dropped pages and those of compared files, because no write-back would free
+        // them.
+        let others = backed_up.iter().filter(|(id, _)| !compared.contains(id));
+        let count: usize = others.map(|(_, numbers)| numbers.len()).sum();
         let account = self.account();
         account.pages_held = count.saturating_sub(account.dropped.len());
-        account.saved = saved;
+        account.backed_up = backed_up;
     }
 
-    /// Forgets the files that are on no possible disk.
+    /// Forgets the deleted files that no power loss can bring back.
     fn forget_deleted_files(&mut self) {
         // Mark every file that is reachable from a step, a root or a watch, and then sweep the
         // rest.
-        let mut waiting = Vec::from_iter(self.find_renamed_files());
+        let mut waiting = Vec::from_iter(self.files_with_unsynced_names());
         waiting.extend(self.steps.iter().filter_map(|step| step.inode));
         waiting.extend(self.first.roots.iter().chain(self.watched.keys()));
 
@@ -199,11 +214,10 @@ impl Recording {
 
         self.first.inodes.by_id.retain(|id, _| kept.contains(id));
         self.latest.inodes.by_id.retain(|id, _| kept.contains(id));
-        // `met` maps the identities of real files to recorded files.
-        self.met.retain(|_, id| kept.contains(id));
+        self.by_identity.retain(|_, id| kept.contains(id));
         let account = self.account();
-        account.saved.retain(|id, _| kept.contains(id));
+        account.backed_up.retain(|id, _| kept.contains(id));
         account.dropped.retain(|(id, _)| kept.contains(id));
-        account.files_left = kept.len();
+        account.files_after_clean_up = kept.len();
     }
 }

@@ -1,6 +1,10 @@
 //! Performs and records a node's calls on names: renames, links, deletions and new folders. The
 //! harness intercepts the calls of a node with seccomp, and records them to work out which disks a
 //! crash can leave. It makes these calls itself, to learn their result.
+//!
+//! `tribunal crashes` keeps a full recording, with the content of all files. The fault `power-loss`
+//! keeps only an *account* of the unsynced changes. To undo a deletion, an account must back up the
+//! file first.
 
 use std::ffi::{CString, OsStr};
 use std::fs::Permissions;
@@ -23,8 +27,8 @@ impl NodeCall<'_> {
         if names.is_empty() {
             return None;
         }
-        // If the data folder itself is renamed or deleted, the recording of a run starts afresh, so
-        // there is nothing to record.
+        // If the data folder itself is renamed or deleted, an account starts afresh, so there is
+        // nothing to record. A `mkdir` of that folder does not move it.
         if self.call.number != SYS_mkdirat && self.recording.close_if_moved(&paths) {
             return None;
         }
@@ -44,7 +48,7 @@ impl NodeCall<'_> {
         for path in &paths {
             self.recording.adopt_copies(self.node, path);
             self.recording.check_is_known(self.node, path, &text);
-            let id = self.recording.meet(self.node, path);
+            let id = self.recording.remember_identity(self.node, path);
             before.push(id.filter(|_| !is_whiteout_at(path)));
         }
         if self.call.follows_link_source() {
@@ -52,14 +56,15 @@ impl NodeCall<'_> {
         }
 
         if matches!(verb, "rename" | "delete") {
-            // Save the content of the file that the call removes or replaces. A file that only gets
-            // another name in the data folder keeps its content there.
-            let gone = paths
+            // Back up the file that vanishes from the data folder, from its first byte on. That is
+            // the one at the last path within the folder: the deleted file, the file that a rename
+            // replaces, or the source of a rename to the outside.
+            let vanishing = paths
                 .iter()
                 .zip(&before)
                 .rfind(|(path, _)| self.recording.name_of(self.node, path).is_some());
-            if let Some((path, Some(id))) = gone {
-                self.recording.save_from(*id, path, 0);
+            if let Some((path, Some(id))) = vanishing {
+                self.recording.back_up_from(*id, path, 0);
             }
         }
 
@@ -74,7 +79,9 @@ impl NodeCall<'_> {
     /// Returns the file behind a symbolic link, or behind a descriptor in `/proc`.
     fn find_link_source(&mut self, path: &Path) -> Option<InodeId> {
         if !path.starts_with("/proc") {
-            return self.recording.meet(self.node, &path.canonicalize().ok()?);
+            return self
+                .recording
+                .remember_identity(self.node, &path.canonicalize().ok()?);
         }
 
         // The path has the form `/proc/PID/fd/NUMBER`.
@@ -86,16 +93,26 @@ impl NodeCall<'_> {
     }
 
     /// Records the *meaning* of each path after a call: the file that it names, or none. `before`
-    /// has the files that the paths named before the call.
+    /// has the files that the paths named before the call. If `a` named the file F, and `b` named
+    /// G:
+    ///
+    /// | call | `a` | `b` |
+    /// |---|---|---|
+    /// | rename `a` to `b` | none | F |
+    /// | exchange `a` and `b` | G | F |
+    /// | link `a` to `b` | unchanged | F |
+    /// | delete `a` | none | |
+    ///
+    /// So a path that still exists gets the former file of the other path. A new folder or symbolic
+    /// link has no former file, and is read from the real disk.
     fn record_meanings(&mut self, verb: &str, paths: &[PathBuf], before: Vec<Option<InodeId>>) {
         let (node, recording) = (self.node, &mut *self.recording);
         // The real folder decides below whether a name still exists. After an exchange, or a rename
         // to another name of the same file, both names do.
         let mut meanings = Vec::new();
-        // Pair each path with the former file of the other path. The source of a link does not
-        // change.
-        let changed = paths.iter().zip(before.into_iter().rev());
-        for (path, known) in changed.skip(usize::from(verb == "link")) {
+        let with_other_file = paths.iter().zip(before.into_iter().rev());
+        let unchanged_paths = usize::from(verb == "link");
+        for (path, known) in with_other_file.skip(unchanged_paths) {
             let exists = recording.name_of(node, path).is_some() && path.symlink_metadata().is_ok();
             let id = if exists {
                 // An overlay leaves a whiteout under the name that a file of an image has lost.
@@ -118,12 +135,19 @@ impl SystemCall {
 
     /// Performs a call on names in the harness, with these paths in place of the node's.
     fn perform(self, folders: &[usize], paths: &[PathBuf]) -> Option<nix::Result<c_long>> {
-        let way = |(folder, path): (&usize, &PathBuf)| match self.resolved_in_container(*folder) {
-            Some((view, inside)) => c_path(&view.through_mounts(&inside)),
-            None => c_path(path),
-        };
-        let texts: Vec<_> = folders.iter().zip(paths).map(way).collect::<Option<_>>()?;
-        let target = c_path(&self.read_path(0))?;
+        let path_for_harness =
+            |(folder, path): (&usize, &PathBuf)| match self.resolved_in_container(*folder) {
+                Some((view, inside)) => c_path(&view.through_mounts(&inside)),
+                None => c_path(path),
+            };
+        let texts: Vec<_> = folders
+            .iter()
+            .zip(paths)
+            .map(path_for_harness)
+            .collect::<Option<_>>()?;
+        // Only `symlinkat` uses this. Its first argument is the text of the link, which is stored
+        // as it is.
+        let symlink_text = c_path(&self.read_path(0))?;
         let umask = self.umask()?;
 
         let mut a = self.arguments;
@@ -132,7 +156,7 @@ impl SystemCall {
             (a[*folder], a[folder + 1]) = (CWD, text.as_ptr() as u64);
         }
         if self.number == SYS_symlinkat {
-            a[0] = target.as_ptr() as u64;
+            a[0] = symlink_text.as_ptr() as u64;
         }
         // An empty path has become the link to its descriptor in `/proc`.
         if self.follows_link_source() && paths[0].starts_with("/proc") {

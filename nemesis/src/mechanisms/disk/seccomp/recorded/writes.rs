@@ -114,15 +114,19 @@ impl NodeWrite {
 
 impl NodeCall<'_> {
     /// Performs a write, and records the part that the kernel accepted. Returns the reply for the
-    /// node, or `None` if the call continues to the kernel. That happens where the harness cannot
-    /// use the node's descriptor, and the write is then assumed to succeed.
+    /// node, or `None` if the call continues to the kernel. That has two causes:
+    ///
+    /// - There is nothing to record, and a `?` returns early. The file is outside the data folder,
+    ///   the arguments are invalid, or the node has died.
+    /// - The harness cannot perform the write for the node. It is then recorded as if it succeeds.
     pub(super) fn write(&mut self) -> Option<CallReply> {
         let file = self.call.file(0);
         let id = self.find_open()?;
         let write = NodeWrite::read(self.call)?;
         let name = self.name(&file.path()?);
         // Give a response that the node may have just sent time to reach its client. A crash before
-        // this write then counts as coming after the acknowledgement.
+        // this write then counts as coming after the acknowledgement. The pause is half of the 10
+        // ms that a simulated sync takes.
         if self.recording.may_have_answered() {
             thread::sleep(SYNC_TIME / 2);
         }
@@ -130,13 +134,14 @@ impl NodeCall<'_> {
         // Record the pending changes of mapped files, and get the time of this call.
         let time = self.recording.catch_up();
         let (open_flags, position) = file.flags_and_position()?;
+        // Bring this file up to date, in case it has changed without a call.
         self.recording.refresh(id, &file.proc_link());
         let size_before = self.recording.size(id);
         let offset = write.start(open_flags, position, size_before);
         let mut bytes = write.bytes();
         // Keep the pages that the write will replace, so that a power loss can restore them.
         self.recording
-            .save(id, &file.proc_link(), offset..offset + bytes.len() as u64);
+            .back_up(id, &file.proc_link(), offset..offset + bytes.len() as u64);
 
         // The node's file size limit would not apply to the harness, so the node makes a write
         // beyond that limit itself.
@@ -149,8 +154,12 @@ impl NodeCall<'_> {
             bytes.truncate(written.unwrap_or(0) as usize);
             result = Some(written);
         } else {
-            // A node that has just been killed has no descriptors, and writes nothing.
-            file.flags_and_position()?;
+            // The node will write by itself, unless it has just been killed. It then has no
+            // descriptors any more, and nothing must be recorded.
+            let is_node_alive = file.flags_and_position().is_some();
+            if !is_node_alive {
+                return None;
+            }
         }
         if bytes.is_empty() {
             return result.map(reply_with);
@@ -160,7 +169,9 @@ impl NodeCall<'_> {
         let text = format!("write {size} bytes at {offset} of {name}");
         self.recording.add_call(self.node, text, Some(time));
         // With a result, the harness has performed the write, which only has to be recorded.
-        // Otherwise the node is about to, and `write` also updates a mapped file in advance.
+        // Otherwise the real file lags behind the recording for a moment. For a mapped file, that
+        // difference would be taken for a write through memory, so `Recording::write` also updates
+        // such a file in advance.
         if result.is_some() {
             self.recording.add_pages(id, offset, &bytes);
         } else {
@@ -173,7 +184,8 @@ impl NodeCall<'_> {
             self.recording.sync(Some(id), offset..offset + size, began);
         }
 
-        // The node will append by itself. `end` waits for that, to keep appends in order.
+        // The node will append by itself. After the reply, `NodeCall::end` keeps the recording
+        // locked until that has happened, so that appends reach the file in the recorded order.
         if result.is_none() && self.recording.size(id) > size_before {
             self.growing = Some(GrowingFile {
                 file: File::open(file.proc_link()).ok()?,

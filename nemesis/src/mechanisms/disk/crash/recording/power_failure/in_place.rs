@@ -20,7 +20,7 @@ impl Recording {
     pub(super) fn put_in_place(&mut self, disk: &DiskImage) -> io::Result<()> {
         // The pages that unsynced calls have touched, by file. Only these can differ from `disk`.
         // The account is closed afterwards, so they can be taken.
-        let saved = std::mem::take(&mut self.account().saved);
+        let backed_up = std::mem::take(&mut self.account().backed_up);
         let before = BTreeMap::from_iter(self.latest.list(&self.folders));
         let after = BTreeMap::from_iter(disk.list(&self.folders));
 
@@ -29,7 +29,7 @@ impl Recording {
         let kept = BTreeSet::from_iter(after.values());
         for (path, id) in before.iter().filter(|(_, id)| kept.contains(id)) {
             let inode = &disk.inodes[*id];
-            if let Some(numbers) = saved.get(id)
+            if let Some(numbers) = backed_up.get(id)
                 && path.symlink_metadata()?.is_file()
             {
                 restore_pages(path, inode, numbers)?;

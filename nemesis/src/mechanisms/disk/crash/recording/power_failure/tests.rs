@@ -107,22 +107,22 @@ fn record(recording: &mut Recording, words: &[&str], path: &Path) {
         "write" => {
             let (start, bytes) = (offset(words), expand(words[3]));
             recording.refresh(id, path);
-            recording.save(id, path, start..start + bytes.len() as u64);
+            recording.back_up(id, path, start..start + bytes.len() as u64);
             recording.add_pages(id, start, &bytes);
         }
         "resize" => {
-            recording.save_from(id, path, offset(words));
+            recording.back_up_from(id, path, offset(words));
             recording.resize(id, offset(words));
         }
         "rename" => {
             let target = path.with_file_name(words[2]);
             if let Some(replaced) = recording.find(0, &target) {
-                recording.save_from(replaced, &target, 0);
+                recording.back_up_from(replaced, &target, 0);
             }
             recording.set_names(0, &[(path, None), (&target, Some(id))]);
         }
         "delete" => {
-            recording.save_from(id, path, 0);
+            recording.back_up_from(id, path, 0);
             recording.set_names(0, &[(path, None)]);
         }
         "sync" => recording.sync(Some(id), 0..u64::MAX, began),
