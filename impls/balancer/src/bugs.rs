@@ -1,5 +1,5 @@
 //! The seeded bugs of the balancer. Each is a condition in the balancer's code that breaks one rule
-//! while the bug is turned on.
+//! while the bug is turned on. This file only lists them.
 //!
 //! A *ticket* is the idempotency key of a request, which keeps a retry from being executed twice.
 
@@ -8,14 +8,18 @@ use tribunal_own::{Bug, Fix};
 
 const LINEARIZABILITY: &str = "Linearizability";
 
-// Bugs of earlier releases. A `LaterBug` has a name, and a number that must be unique within the
-// protocol.
+// Real bugs of earlier releases, which can be turned on again. The type is called `LaterBug`
+// because such bugs were added later than the ordinary seeded ones. Each number selects a bit in a
+// set of bugs, so it must be below 16, and unique within the protocol.
 pub(super) const RETRY_MOVES_KEY: LaterBug = LaterBug::new(10, "retry-moves-the-key");
 /// This bug serves only to check old traces, so it is not in `BUGS`.
 pub(super) const NEVER_REFUSES: LaterBug = LaterBug::new(11, "requests-wait-without-limit");
 
-/// The fixes that changed the balancer's behaviour after a release. `since` is the first version of
-/// the trace format with the fix. An older trace is checked with the bug turned on.
+/// The fixes that changed the balancer's behaviour after a release.
+///
+/// `run --trace` records each node's steps in a *trace*, which can be replayed. A trace from before
+/// a fix matches only if the bug is turned on again. `since` is the first version of the trace
+/// format with the fix.
 pub(super) const FIXES: &[Fix] = &[
     Fix {
         bug: RETRY_MOVES_KEY,
@@ -29,6 +33,8 @@ pub(super) const FIXES: &[Fix] = &[
     },
 ];
 
+/// The catalogue. Each entry has the name for `--bug`, the mistake, and the property that it
+/// violates. Its source is a publication, or begins with `own:` if there is none.
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "retries-without-ticket",
@@ -75,7 +81,8 @@ pub(super) const BUGS: &[Bug] = &[
             "with consistent hashing, a slow request goes to the next back end, although its own is not suspected",
             "A Key Has One Back End",
         ).with_source("own: Tribunal's own balancer did this up to 0.5.0"),
-    // `hosts` lists the ways to find a bug. This one needs the seeds of `simulate`.
+    // `hosts` lists the ways to find a bug. Only the random executions of `tribunal simulate` check
+    // the property that this one violates.
     Bug {
         hosts: &["simulate"],
         ..Bug::new(

@@ -1,18 +1,23 @@
 //! Failure detectors, which suspect nodes of having failed (Chandra and Toueg, "Unreliable Failure
 //! Detectors for Reliable Distributed Systems", J. ACM 43(2), 1996).
 //!
-//! | machine | suspects a node that |
+//! | state machine | suspects a node if |
 //! |---|---|
-//! | [`Heartbeat`] | is silent for longer than a timeout, fixed or adapted after each mistake (§6.2, Figure 10) |
-//! | [`Accrual`] | is silent for longer than is likely, given its earlier silences (Hayashibara et al., SRDS 2004) |
-//! | [`Observer`] | its single observer, or a node that it observes, no longer hears; suspicions spread and are refuted (after SWIM: Das, Gupta and Motivala, DSN 2002) |
+//! | [`Heartbeat`] | the node is silent for longer than a timeout, which is fixed or grows after each mistake (§6.2, Figure 10) |
+//! | [`Accrual`] | the node is silent for longer than is likely, given its earlier silences (Hayashibara et al., SRDS 2004) |
+//! | [`Observer`] | a neighbour reports the node as silent (after SWIM: Das, Gupta and Motivala, DSN 2002) |
+//!
+//! In the first two, every node watches all others. In the third, each node is polled by just one
+//! other node, and these two watch each other. Either reports the other's silence to all nodes. A
+//! node that is wrongly suspected refutes the report.
 //!
 //! The detectors are for comparing timeouts, and for seeing what partial synchrony can promise.
 //! They are not a membership service: the set of nodes is fixed, and two nodes may disagree for a
 //! while.
 //!
-//! Nothing is durable: a restarted node begins again. So `--host` has no effect, and the fault
-//! `crash-at` fires only after a message or a response.
+//! The detectors write nothing to disk, so a restarted node begins again. The flag `--host`, which
+//! selects how disk writes are modelled, has no effect. The fault `crash-at` kills a node at a
+//! trigger point, and the only ones here are the sending of a message or a response.
 //!
 //! # Start here
 //!
@@ -63,8 +68,8 @@
 //!
 //! # After the faults
 //!
-//! At the end of a simulation, *Nothing Is Left Behind* requires that every running node suspects
-//! the nodes that have stopped.
+//! A simulation ends with a period without new faults. After it, the property *Nothing Is Left
+//! Behind* requires that every running node suspects the nodes that have stopped.
 
 mod accrual;
 mod bugs;

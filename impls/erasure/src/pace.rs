@@ -5,8 +5,9 @@
 //! them until they time out. A node does not know the size of a text that it lacks, so it goes by
 //! the largest piece that it has had.
 //!
-//! The constants are those of a server. `batch_length` lowers them in models that ask for small
-//! batches.
+//! The constants are those of a server. Searches have only tiny texts, and would never be slowed
+//! down. So each constant goes through `batch_length`, which caps any number by the setting
+//! `batch-limit`. A search can lower that setting to make its texts count as large.
 
 use tribunal_own::Setup;
 use tribunal_own::limits::batch_length;
@@ -34,8 +35,8 @@ pub(super) struct Pace {
 
 impl Pace {
     pub(super) fn note_piece(&mut self, piece: &[u8], setup: &Setup) {
-        // `NEVER_COMPARES` restores the behaviour of releases up to 0.5.0, which had no pacing
-        // either.
+        // This flag replays releases up to 0.5.0. It is named after their main difference, that
+        // heartbeats compared no versions. They had no pacing either, so leave `units` at 0.
         if !setup.has_bug(NEVER_COMPARES) {
             self.units = self
                 .units
@@ -43,6 +44,8 @@ impl Pace {
         }
     }
 
+    /// Returns the number of repairs that may run at once: 16 for small pieces, and down to 1 for
+    /// large ones.
     pub(super) fn repairs_max(&self, setup: &Setup) -> usize {
         (batch_length(REPAIRS_MAX, setup) / (self.units + 1)).max(1)
     }

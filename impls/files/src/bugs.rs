@@ -1,4 +1,8 @@
-//! The seeded bugs of the file system. Each is a guarded expression at the rule that it breaks.
+//! The catalogue of the file system's seeded bugs. The bugs themselves are conditions in the other
+//! modules, which test for these names.
+//!
+//! The file system keeps its paths (the *names*) in a replicated log. The contents of files are
+//! *chunks* in an embedded erasure-coded store, `Erasure`.
 
 use tribunal_erasure::Erasure;
 use tribunal_own::later_bugs::LaterBug;
@@ -6,7 +10,8 @@ use tribunal_own::{Bug, Fix, LEFT_BEHIND, Protocol};
 
 const LINEARIZABILITY: &str = "Linearizability";
 
-/// A bug of an earlier release. The number must differ from those of the embedded store's bugs.
+/// A real bug of an earlier release, which can be turned on again. The number selects a bit in a
+/// set of such bugs. That set is shared with `Erasure`, which uses 10, 11, 13 and 14.
 pub(super) const KEEPS_ORPHANS: LaterBug = LaterBug::new(12, "keeps-orphans");
 
 pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
@@ -14,12 +19,19 @@ pub(super) const TRUSTS_EMPTY_FOLDER: &str = "trusts-an-empty-folder";
 /// The bug of an unlimited queue, which the file system shares with its store of chunks.
 pub(super) const NEVER_REFUSES: LaterBug = Erasure::FIXES[3].bug;
 
-/// The fixes that changed the behaviour after a release. `since` is the first version of the trace
-/// format with the fix. An older trace is checked with the bug turned on.
+/// The fixes that changed the behaviour after a release, including all those of `Erasure`.
+///
+/// `run --trace` records each node's steps in a *trace*, which can be replayed. A trace from before
+/// a fix matches only if the bug is turned on again. `since` is the first version of the trace
+/// format with the fix.
 pub(super) const FIXES: &[Fix] = &[
+    // An excluded node's return waited for repairs.
     Erasure::FIXES[0],
+    // A node never learned of a write that it had missed.
     Erasure::FIXES[1],
+    // A read of an absent key left an entry behind.
     Erasure::FIXES[2],
+    // Requests queued up without a limit.
     Erasure::FIXES[3],
     Fix {
         bug: KEEPS_ORPHANS,
@@ -28,7 +40,9 @@ pub(super) const FIXES: &[Fix] = &[
     },
 ];
 
-/// The catalogue. `hosts: &["simulate"]` marks a bug that only the seeds of `simulate` find.
+/// Each entry has the name for `--bug`, the mistake, and the property that it violates. Its source
+/// is a publication, or begins with `own:` if there is none. `hosts: &["simulate"]` marks a bug
+/// that only the random executions of `tribunal simulate` find.
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "names-before-chunks",

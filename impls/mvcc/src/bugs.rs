@@ -1,18 +1,22 @@
 //! The seeded bugs of the multi-version store. Each is a condition in the store's code that breaks
-//! one rule while the bug is turned on.
+//! one rule while the bug is turned on. This file only lists them.
 
 use tribunal_own::later_bugs::LaterBug;
 use tribunal_own::{Bug, Fix};
 
 const ISOLATION: &str = "Snapshot Isolation";
 
-// Bugs of earlier releases. A `LaterBug` has a name, and a number that must be unique within the
-// protocol.
+// Real bugs of earlier releases, which can be turned on again. The type is called `LaterBug`
+// because such bugs were added later than the ordinary seeded ones. Each number selects a bit in a
+// set of bugs, so it must be below 16, and unique within the protocol.
 pub(super) const FORGETS_COMMITS: LaterBug = LaterBug::new(10, "reads-right-after-a-restart");
 pub(super) const FORGETS_READS: LaterBug = LaterBug::new(11, "reader-starts-afresh");
 
-/// The fixes that changed the store's behaviour after a release. `since` is the first version of
-/// the trace format with the fix. An older trace is checked with the bug turned on.
+/// The fixes that changed the store's behaviour after a release.
+///
+/// `run --trace` records each node's steps in a *trace*, which can be replayed. A trace from before
+/// a fix matches only if the bug is turned on again. `since` is the first version of the trace
+/// format with the fix.
 pub(super) const FIXES: &[Fix] = &[
     Fix {
         bug: FORGETS_COMMITS,
@@ -26,6 +30,9 @@ pub(super) const FIXES: &[Fix] = &[
     },
 ];
 
+/// The catalogue. Each entry has the name for `--bug`, the mistake, and the property that it
+/// violates. Its source is a publication, or begins with `own:` if there is none. A *copy* is one
+/// node's replica of the store.
 pub(super) const BUGS: &[Bug] = &[
     Bug::new(
             "no-first-committer",

@@ -1,23 +1,30 @@
-//! Flow control: how much goes into one message, and when a node asks again. The *weight* of a
-//! value or a message is its size in bytes.
+//! Flow control for Multi-Paxos: how much goes into one message, and when a node asks again. The
+//! *weight* of a value or a message is its size in bytes.
 //!
-//! After a restart, all slots since the last snapshot are undecided, which may be millions. So a
-//! promise comes in pages, and the candidate asks for each page with another `Prepare` of the same
-//! ballot. The pages fit together, because an acceptor that has accepted anything since the first
-//! page refuses that ballot. The new leader then proposes the reported values again, a page at a
-//! time.
+//! **Long promises.** After a restart, all slots since the last snapshot are undecided, which may
+//! be millions. So a promise comes in *pages*, and the candidate asks for each page with another
+//! `Prepare` of the same ballot. The acceptor's values cannot change between two pages. Having
+//! promised this ballot, it can accept only values of a higher one, and would then refuse the next
+//! `Prepare`. The new leader proposes the reported values again, a page at a time.
 //!
-//! The constants are those of a server. A model lowers them through `limits()`: `weight` for the
-//! size of a message, and `partial_weight` for a threshold that must stay below that size. The bugs
-//! `UNBOUNDED` and `FETCHES_BLINDLY` turn this flow control off, to replay traces of earlier
-//! releases.
+//! **Fetches.** A lagging node asks for missing decisions with a `Fetch`, and repeats that at the
+//! leader's heartbeats. It waits longer if it expects a long reply.
+//!
+//! The constants are those of a server, and no search has messages that large. So `limits()` can
+//! lower them for a search. `weight` lowers the size of a full message. `partial_weight` lowers a
+//! threshold to half of that, so that a message can still exceed it.
+//!
+//! The flags `UNBOUNDED` and `FETCHES_BLINDLY` turn pages and waiting off, to replay recordings of
+//! earlier releases.
 
 use super::bugs::{FETCHES_BLINDLY, UNBOUNDED};
 use super::{Config, Paxos, Slot};
 use tribunal_machine::weight::{MESSAGE_WEIGHT_MAX, Weigh, count_within};
 
-/// The `base` of a promise that continues in another page. An earlier release reads this value as a
-/// snapshot that it must fetch first, and so never leads with only a part of the values.
+/// Marks a promise that continues in another page. It goes into the field `base`, which normally
+/// has the last slot of the sender's snapshot. A candidate of an earlier release knows no pages. It
+/// takes this value for a snapshot that it must fetch first, and so never leads with only a part of
+/// the values.
 pub(super) const MORE_PAGES: Slot = Slot::MAX;
 
 /// The slot of a `Prepare` that asks for nothing: its sender is still collecting the pages of other
@@ -25,8 +32,8 @@ pub(super) const MORE_PAGES: Slot = Slot::MAX;
 /// message.
 pub(super) const STILL_PREPARING: Slot = Slot::MAX;
 
-/// The weight from which a page counts as slow. A lighter page arrives before the other acceptors
-/// time out.
+/// The weight from which a page counts as slow. While the candidate waits for slow pages, the other
+/// acceptors could time out, and begin ballots of their own. So it sends them `STILL_PREPARING`.
 const SLOW_PAGE_WEIGHT: u64 = 1 << 10;
 
 /// The number of bytes of proposals that a leader repeats to one acceptor for each heartbeat, on
@@ -56,9 +63,11 @@ impl Config {
         self.limits().partial_weight(REPEATED_BYTES)
     }
 
-    /// The maximum number of slots in a page. It is derived from `chunk_max`, the size of a
-    /// snapshot's chunks. With a model's 2, the square gives pages so small that its short logs
-    /// take several too. On a server, `batch_max` is the lower limit.
+    /// The maximum number of slots in a page.
+    ///
+    /// `Config` has no field for this, so it is derived from `chunk_max`, the size of a snapshot's
+    /// chunks. A search that splits snapshots then splits promises too: a `chunk_max` of 1 gives
+    /// pages of one slot. On a server, the square is huge, and `batch_max` decides.
     pub(super) fn page_slots_max(&self) -> usize {
         if self.has_bug(UNBOUNDED) {
             return usize::MAX;

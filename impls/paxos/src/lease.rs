@@ -2,11 +2,11 @@
 //! Renesse & Altınbüken, "Paxos Made Moderately Complex", 2015, §4.2; Chandra, Griesemer &
 //! Redstone, "Paxos Made Live", 2007, §5.2).
 //!
-//! A follower grants its leader a lease: for this time, it promises no other ballot. While every
-//! quorum of phase 1 contains such a node, no other node can become leader, so the leader knows all
-//! decisions.
+//! A follower gives its leader a *grant*: for some time, it is *bound*, and promises no ballot of
+//! another node. The leader holds the *lease* while every quorum of phase 1 contains a bound node.
+//! No other node can then become leader, so the leader knows all decisions.
 //!
-//! A lease is a duration, not a time of day. Each node measures it with its own clock, and readings
+//! A grant is a duration, not a time of day. Each node measures it with its own clock, and readings
 //! of different clocks are never compared (Gray & Cheriton, §2). Two clocks may measure it with a
 //! difference of at most [`margin`].
 //!
@@ -16,16 +16,23 @@
 //! ```
 //!
 //! A node that was cut off can return with a higher ballot, and refuse the leader's messages. That
-//! node cannot lead, because the other nodes have granted a lease. The leader need not give up: it
-//! raises its own ballot, which the other nodes promise ("Paxos Made Live", §5.2). The leader
-//! carries the end of its lease into the new ballot, because more refusals may follow. Single
-//! grants are not carried: once the lease has ended, their nodes may follow another leader.
+//! node cannot lead, because the other nodes are bound. The leader need not give up: it raises its
+//! own ballot, which the other nodes promise ("Paxos Made Live", §5.2). More refusals may arrive
+//! before it has new grants. So it *carries* the end of its lease into the new ballot, and stays
+//! until then.
 //!
-//! A group that is too small to decide anything can still block every other leader, as two nodes of
-//! four do. So a leader that has not heard from a quorum lets its lease run out.
+//! The single grants are not carried. Once the lease has ended, their nodes may follow another
+//! leader. An old grant must therefore never add up with new ones to a lease.
 //!
-//! Only the length of the longest granted lease is on disk. A restarted node behaves as if it had
-//! just granted a lease of this length.
+//! With four nodes and quorums of three, two bound nodes meet every quorum. So they can block every
+//! other leader, although they cannot decide anything themselves. A leader that has not heard from
+//! a quorum therefore lets its lease run out.
+//!
+//! Only the length of the longest grant is on disk. A restarted node behaves as if it had just
+//! given a grant of this length.
+//!
+//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on. The second
+//! is for bugs that were added after the enum `Wrong` was released.
 
 use std::hash::{Hash, Hasher};
 
@@ -84,7 +91,9 @@ pub(super) fn expiry_after_restart(context: Context<'_, Paxos>, durable: &Durabl
 
 /// The length of the longest lease that a node may have granted; 0 for none.
 ///
-/// For compatibility with earlier versions, 0 has no hash, and may be missing in a checkpoint.
+/// Earlier releases lacked this field. So it may be missing in a checkpoint on disk. And 0 adds
+/// nothing to a hash, because `run --trace` records hashes of a node's state, and old recordings
+/// must still match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct MaxLease(pub u64);
 
@@ -107,7 +116,7 @@ impl Paxos {
     /// Returns whether a lease prevents this node from promising a ballot of `node`. The lease
     /// belongs to the leader of the ballot that this node promised last.
     pub(super) fn is_bound_against(&self, node: NodeId, step: &Step<'_>) -> bool {
-        // `granted` is the end of the lease that this node has granted.
+        // `granted` is the end of this node's grant.
         step.clock < self.granted && node != self.promised.node
     }
 
@@ -164,6 +173,7 @@ impl Paxos {
             return None;
         };
 
+        // `leases` has the end of each follower's grant, and `granted` that of the leader's own.
         let grants = leadership.leases.values().chain([&self.granted.0]);
         let ends = grants.map(|until| until.saturating_sub(margin(length)));
         // The lease can end only when one of its grants does. So try the last instant of each

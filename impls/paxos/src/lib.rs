@@ -17,6 +17,8 @@
 //!      |_________ higher ballot _|________________________|
 //! ```
 //!
+//! With leases, a leader may also go straight back to `Preparing`: see below.
+//!
 //! Raft elects only leaders that already have all decisions. Here, any node can lead, and first
 //! learns what may have been decided. So logs can have gaps, and a new leader proposes old values
 //! again in its own ballot.
@@ -42,8 +44,8 @@
 //!
 //! # Quorums
 //!
-//! Every quorum of phase 1 (promise) must intersect every quorum of phase 2 (accept), or the command
-//! refuses to start.
+//! Every quorum of phase 1 (promise) must intersect every quorum of phase 2 (accept), or the
+//! command refuses to start.
 //!
 //! ```sh
 //! tribunal check paxos --set phase1=1                     # phase 1 needs 1 node of 3, phase 2 all
@@ -55,13 +57,13 @@
 //! # Leases
 //!
 //! By default, a read takes a slot, just as a write does. With `--set lease-ms=300`, a real leader
-//! holds a lease and answers reads by itself. Leases use each node's monotonic clock, which must not
-//! gain more than 1% on another.
+//! holds a lease and answers reads by itself. Leases use each node's monotonic clock, which must
+//! not gain more than 1% on another.
 //!
-//! - A leader keeps its role while its lease holds, even if a node returns with a higher ballot.
-//!   Commands in flight then have an unknown outcome.
-//! - A restarted node waits out the longest lease that it ever granted, even if `lease-ms` is shorter
-//!   now.
+//! - A leader keeps its role while its lease holds, even if a node returns with a higher ballot. It
+//!   then prepares a still higher one, and commands in flight have an unknown outcome.
+//! - A restarted node waits out the longest lease that it ever granted, even if `lease-ms` is
+//!   shorter now.
 //! - A leader that has not heard from a quorum of phase 2 for an election timeout stops renewing
 //!   its lease, and steps down when the lease ends. With `check-quorum=0`, it renews the lease with
 //!   any node that it reaches, which can block all other nodes.
@@ -83,18 +85,26 @@
 //!
 //! | in the model | on servers |
 //! |---|---|
-//! | clients use one key; with `limit`, further clients write others | any number of keys |
+//! | clients use one key; the setting `limit`, which makes tiny stores count as large, adds clients that write others | any number of keys |
 //! | a lagging node gets 2 values in a message | it gets up to 4,096, within about 128 KiB |
 //! | the session of a client that retries is open from the start, and never runs out | clients open them, and a node keeps 4,096 |
 //! | quorums are numbers of nodes, a grid with two columns, or one set of weights | any grid, and any weights |
 //!
-//! The four properties that end in *Are True* compare a node's beliefs with the disks of the other
-//! nodes. A false belief would end a search before a seeded bug does its harm. So with most seeded
-//! bugs, these properties are checked only with `--property`.
+//! Four properties, such as *Counted Promises Are True*, check that each ballot, promise,
+//! acceptance and lease that a node relies on is on the other node's disk. They fail many steps
+//! before a bug does its harm, which would hide that harm. So with most seeded bugs, they are
+//! checked only with `--property`.
 //!
-//! Every search checks progress. *Catching Up* skips states in which no node leads the highest
-//! ballot, and *A Majority Goes On* needs a stopped node. *Termination* skips no state, and implies
-//! *Nothing Is Left Behind*, which is therefore checked only with `--property`.
+//! Every search also checks that progress stays possible once the faults end:
+//!
+//! | property | from every state in which | the cluster can still |
+//! |---|---|---|
+//! | *Catching Up* | a node leads the highest ballot | decide all proposals and answer all clients, without an election |
+//! | *Termination* | (no condition) | do the same, with elections |
+//! | *A Majority Goes On* | some node has stopped, but quorums remain | decide all proposals without that node |
+//!
+//! *Termination* implies *Nothing Is Left Behind*, below, which a search therefore checks only with
+//! `--property`.
 //!
 //! # After the faults
 //!
@@ -155,19 +165,26 @@ pub struct Config {
     pub waiting_max: usize,
     /// The maximum number of values in a message to a lagging node.
     pub batch_max: usize,
-    /// The maximum number of parts of a snapshot in a message. A promise has at most the square of
-    /// this number of values in a message, and no more than `batch_max`. So a model with small
-    /// chunks also sends its promises in several messages.
+    /// The maximum number of *parts* of a snapshot in a message. A part is one key with its value,
+    /// or one client session.
+    ///
+    /// This also limits the values in one message of a promise, to its square, but at most
+    /// `batch_max`. The square matters only for the tiny values of a search, which then splits
+    /// promises as well as snapshots.
     pub chunk_max: usize,
     /// True if a leader steps down when it has not heard from a quorum for an election timeout.
     pub check_quorum: bool,
     /// The length of a leader's lease in clock units; `None` for reads that take a slot. Leases are
     /// safe only if clocks run at about the same speed: see [`margin`].
     pub lease: Option<u64>,
-    /// The number of decided slots after which a node compacts its log, if ever. With a large
-    /// store, the node also waits until the slots outweigh the previous snapshot.
+    /// The number of decided slots after which a node compacts its log, if ever. A store is *large*
+    /// if its snapshot needs several messages. The node then also waits until the slots take more
+    /// bytes than the previous snapshot.
     pub compact_after: Option<u64>,
     /// The number of decided slots that a compaction keeps, for nodes that are slightly behind.
+    ///
+    /// Tribunal itself also stores options in the upper 32 bits, because a new field would break
+    /// users' programs. A plain number has none of them.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
@@ -207,14 +224,15 @@ impl Config {
         self.bug == Some(rule)
     }
 
-    /// Returns whether `bug` is turned on. A `LaterBug` is a seeded bug that was added after
-    /// `Config` and `Wrong` were released. A new field or variant would break users' programs, so
-    /// it is a flag in the unused upper bits of `compact_keep`.
+    /// Returns whether `bug` is turned on. A `LaterBug` was added after the enum `Wrong` was
+    /// released, so it is a flag in the upper bits of `compact_keep` instead.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
 
-    /// Returns the thresholds of size and number, which are also encoded in `compact_keep`.
+    /// Returns the limits on the sizes of messages, queues and stores. A search can lower them, to
+    /// reach the code for full queues and long messages. They too are in the upper bits of
+    /// `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -245,7 +263,7 @@ pub enum Request {
     Compact,
 }
 
-/// One durable fact.
+/// A record on disk. A crash keeps all of a record, or none of it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Record {
     /// The node will accept no values of lower ballots.
@@ -301,11 +319,11 @@ pub struct Paxos {
     /// The number of heartbeats that the node still waits before it asks again for missing
     /// decisions. A large reply takes time to arrive.
     ///
-    /// `HashedIfSet` leaves a default value out of the node's hash, so that traces of earlier
-    /// releases still match.
+    /// `HashedIfSet` is a plain wrapper, hence `.0`. It leaves a default value out of the node's
+    /// hash, so that the hashes that earlier releases have recorded still match.
     fetch_patience: HashedIfSet<u8>,
-    /// For each node that has fetched, the slot after which it needs the log. Used only with a
-    /// large store.
+    /// For each node that has asked for missing decisions, the slot after which it needs the log.
+    /// Used only with a large store.
     fetching: HashedIfSet<Map<NodeId, Slot>>,
     /// The snapshots that other nodes are fetching, each kept as it was when the fetch began.
     lent: Map<NodeId, Arc<Snapshot>>,
@@ -319,8 +337,8 @@ pub struct Paxos {
     granted: Clock,
     /// The length of the longest lease that this node may have granted.
     lease_longest: MaxLease,
-    /// The time until which a leader that has raised its ballot still trusts the lease of its
-    /// earlier ballot.
+    /// The end of the lease from this node's earlier ballot. A leader whose ballot is refused
+    /// during its lease prepares a higher one, and does not give up before this time.
     carried_lease: HashedIfSet<u64>,
     role: Role,
 }
@@ -481,8 +499,9 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Responds to a client without waiting for this node's disk: a quorum has the value, and a
-    /// refusal promises nothing.
+    /// Responds to a client at once (`Gate::Now`), and not only after this node's writes are
+    /// durable (`Gate::Durable`). That is safe: a quorum already has a decided value, and a refusal
+    /// promises nothing.
     fn answer(&mut self, id: RequestId, outcome: Outcome<Answer>) {
         self.outputs.answer(id, outcome, Gate::Now);
     }
@@ -518,10 +537,11 @@ impl Machine for Paxos {
             } => durable.log.accept(*ballot, *first, commands),
             Record::Snapshot { snapshot, base } => {
                 // The snapshot may only refer to the log. Build its data from the previous snapshot
-                // and the calls since, before those slots are deleted.
+                // and the calls since. `head` is the last slot of a snapshot.
                 let previous = &durable.snapshot;
                 let calls = durable.log.calls_between(previous.head, snapshot.head);
                 durable.snapshot = compaction::resolve(snapshot, previous, calls);
+                // Only then delete the slots up to `base`.
                 durable.log.begin_behind(*base);
             }
             Record::Lease(length) => durable.lease = MaxLease(*length),
@@ -585,7 +605,8 @@ impl Machine for Paxos {
     }
 
     /// Returns the precautions for a node that may have lost its data folder, and with it its
-    /// promises. Its peers refuse such a node, which is not enough if it is a quorum by itself.
+    /// promises. The runtime makes the other nodes refuse its messages, so it cannot be part of
+    /// their quorums. But if it is a quorum by itself, it must also be kept from serving clients.
     fn folder_guard(config: &Config) -> FolderGuard {
         let suffices = |phase| {
             config

@@ -8,6 +8,16 @@
 //! Many slots can be open at once, but at most [`Config::window`](super::Config::window) after the
 //! last decision, so that a new leader has few to fill. Slots are decided in any order, and applied
 //! in the order of their numbers.
+//!
+//! The proposer is also an acceptor, and counts towards its own quorums only once its promise or
+//! value is on its disk. A `Step` collects the writes of the current input: `step.promises` and
+//! `step.slots` say what they contain. They then wait in `self.outstanding` until the disk confirms
+//! them. A message with `Gate::Durable` leaves only after that, and one with `Gate::Now` at once.
+//!
+//! With leases, followers promise no other node's ballot for a while. `excludes_rivals` is true
+//! while that keeps every other node from leading.
+//!
+//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -45,8 +55,8 @@ pub(super) struct Leadership {
     pub(super) waiting: VecDeque<(Command, RequestId)>,
     /// The values for the slots from `next` to `recovered`, which come before all waiting requests.
     ///
-    /// `HashedIfSet` leaves a default value out of the node's hash, so that traces of earlier
-    /// releases still match.
+    /// `HashedIfSet` is a plain wrapper, hence `.0`. It leaves a default value out of the node's
+    /// hash, so that the hashes that earlier releases have recorded still match.
     backlog: HashedIfSet<VecDeque<Command>>,
     /// For each acceptor that was sent a long repeated proposal, the number of heartbeats until the
     /// next repetition.
@@ -105,7 +115,9 @@ impl Paxos {
             round: highest + 1,
             node: config.id,
         };
-        // `follow` clears the lease, so save its end for the new ballot.
+        // A leader with a lease gets here if its ballot was refused. Its rivals are still excluded,
+        // so it should outlast further refusals too. `follow` clears the lease, so carry its end
+        // into the new ballot.
         let lease_end = self.lease_to_carry(step);
         self.follow(ballot, step);
         self.carried_lease.0 = lease_end;
@@ -127,7 +139,8 @@ impl Paxos {
 
     /// Handles a promise (phase 1b), or one *page* of it: a long promise comes in several messages.
     /// `base` is the last slot that the sender has compacted, or `MORE_PAGES` if another page
-    /// follows.
+    /// follows. Such impossible slots stand in for flags, because the released messages cannot get
+    /// new fields.
     pub(super) fn on_promise(
         &mut self,
         from: NodeId,
@@ -167,7 +180,8 @@ impl Paxos {
             }
 
             // A page of many bytes (`weight`) is slow to arrive. Tell the acceptors that have sent
-            // all their pages to keep waiting, or they would begin a ballot of their own.
+            // all their pages to keep waiting, or they would begin a ballot of their own. A prepare
+            // from the slot `STILL_PREPARING` asks for nothing, and only restarts their timers.
             if step.config.is_slow_page(weight) {
                 for node in &preparing.promised_by {
                     let from = STILL_PREPARING;
@@ -484,8 +498,8 @@ impl Paxos {
     /// Pauses the repetitions to `to` after a message of this weight. Repeating a long message at
     /// each heartbeat would fill a slow link with copies.
     fn rest_after_repeating(&mut self, to: NodeId, weight: u64, step: &Step<'_>) {
-        // `has_bug` is like `breaks`, for bugs without a variant of `Wrong`. `FETCHES_BLINDLY`
-        // restores the releases that repeated every long message at each heartbeat.
+        // Earlier releases repeated every long message at each heartbeat, whether a fetch or a
+        // proposal. `FETCHES_BLINDLY` restores both.
         let allowed = step.config.repeated_bytes();
         if let Role::Leader(leadership) = &mut self.role
             && weight > allowed

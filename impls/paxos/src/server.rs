@@ -1,5 +1,7 @@
-//! Multi-Paxos as a server. In addition to the requests of [`store`], a node accepts `compact`,
-//! which replaces slots of its log with a snapshot.
+//! Multi-Paxos as a server, for `tribunal run paxos`. The runtime provides the network and the
+//! disk. This file translates requests and settings for the state machine. In addition to the
+//! requests of [`store`], a node accepts `compact`, which replaces slots of its log with a
+//! snapshot.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +30,8 @@ const CHECK_QUORUM: &str = "check-quorum";
 pub static SERVER: BuiltIn = BuiltIn::new::<Paxos>(Paxos::NAME, Paxos::ABOUT, BUGS);
 
 impl Service for Paxos {
+    /// Formats an *epoch* for reports. That is the runtime's word for a term or a ballot, as one
+    /// number.
     const EPOCH: Option<fn(u64) -> String> =
         Some(|ballot| format!("ballot {}", Ballot::from_number(ballot)));
 
@@ -38,6 +42,9 @@ impl Service for Paxos {
         store::parse_request(kind, body, |key| Request::Read { key }, Request::Call)
     }
 
+    /// Returns the ballot that the sender of this message has promised. The node logs it, and the
+    /// harness checks that the node is never in a lower one again, even after a crash. A `Prepare`
+    /// counts, because a proposer first promises its own ballot.
     fn promised_epoch(message: &Message) -> Option<u64> {
         match *message {
             Message::Prepare { ballot, .. }
@@ -75,8 +82,11 @@ impl ServerMachine for Paxos {
         },
     ];
 
-    /// The fixes that changed the behaviour after a release. `since` is the first version of the
-    /// trace format with the fix. An older trace is checked with the bug turned on.
+    /// The fixes that changed the behaviour after a release.
+    ///
+    /// `run --trace` records each node's steps in a *trace*, which can be replayed. A trace from
+    /// before a fix matches only if the bug is turned on again. `since` is the first version of the
+    /// trace format with the fix.
     const FIXES: &'static [Fix] = &[
         Fix {
             bug: FORGETS_LEASE,
@@ -88,11 +98,13 @@ impl ServerMachine for Paxos {
             since: 2,
             about: "a leader without a quorum kept renewing its lease",
         },
+        // Neither a promise nor the new leader's proposal of its values was split into pages.
         Fix {
             bug: UNBOUNDED,
             since: 3,
             about: "a promise had all undecided slots at once, and so had their new proposal",
         },
+        // The compaction also deleted slots that lagging nodes were still fetching.
         Fix {
             bug: COMPACTS_AT_ONCE,
             since: 3,
@@ -105,8 +117,11 @@ impl ServerMachine for Paxos {
         },
     ];
 
-    /// Turns on a bug that was added after `Config` was released. That type cannot get a new field,
-    /// so the bug is a flag in the unused upper bits of `compact_keep`.
+    /// Turns the bug of one of the `FIXES` on again, for an old trace. The first two are also
+    /// seeded bugs, for `--bug`.
+    ///
+    /// These bugs are `LaterBug`s: they were given names after `Config` was released. That type
+    /// cannot get a new field, so each is a flag in the unused upper bits of `compact_keep`.
     fn restore_bug(config: &mut Config, bug: LaterBug) {
         config.compact_keep = bug.mark(config.compact_keep);
         // The releases with this bug had these limits.
@@ -158,6 +173,7 @@ impl ServerMachine for Paxos {
 
         match LaterBug::named(LATER_BUGS, role.bug.as_deref()) {
             Some(bug) => Self::restore_bug(&mut config, bug),
+            // Any other seeded bug is a variant of `Wrong`.
             None => config.bug = wrong_version(role, BUGS, Wrong::named)?,
         }
         Ok(config)

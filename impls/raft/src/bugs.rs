@@ -1,13 +1,28 @@
-//! The seeded bugs of Raft: the rule that each breaks, its source, and how to find it. Each bug is
-//! a single condition in the protocol's code, which tests its variant of [`Wrong`], or its
-//! [`LaterBug`].
+//! The catalogue of Raft's seeded bugs. Each bug is a single condition in the protocol's code,
+//! which `--bug NAME` turns on. Its entry here says which mistake it makes, where that mistake was
+//! published, which property it breaks, and with which arguments `check` or `run` finds it.
 //!
-//! A `LaterBug` was added after `Wrong` was released. It is a flag in the configuration, and its
-//! number selects the bit. Its entry begins with a bare name. So does an entry that says "not
-//! shown": a known mistake that is not implemented here.
+//! The macro `wrong_versions!` turns the entries into lists, and into the enum [`Wrong`]. An entry
+//! has one of these forms:
 //!
-//! `hosts` lists the ways to find a bug. `MODELS` is any model, `STAGED` a model whose disk writes
-//! take time, `RUN` uses real processes, and `SEEDS` the simulator.
+//! | form | meaning |
+//! |---|---|
+//! | `WaitsForAll = "waits-for-all" { … }` | the protocol's code tests for `Wrong::WaitsForAll` |
+//! | `"learner-ahead-of-voters" { … }` | the code tests for the [`LaterBug`] of that name, below |
+//! | `"lease-on-wall-clock" { … }`, with "not shown" in `about` | a known mistake that is only described |
+//! | `"vote-not-persisted" of BUGS { … }` | a copy of that entry of `BUGS`, with these fields replaced |
+//!
+//! The field `hosts` says what can find the bug:
+//!
+//! | `hosts` | found by |
+//! |---|---|
+//! | `MODELS` | `check`, even if disk writes complete at once |
+//! | `STAGED` | `check`, but only if disk writes take time |
+//! | `STAGED_AND_RUN` | such a `check`, and `run` |
+//! | `SEEDS` | only the random executions of `tribunal simulate` |
+//! | missing | `check` if the entry has `check_args`, and `run` if it has `run_args` |
+//!
+//! §n cites the Raft paper (Ongaro & Ousterhout 2014), and "diss." Ongaro's dissertation.
 
 use tribunal_machine::bugs::{
     ALL_KILLED, LEADER_CUT_OFF, LEADER_PAUSED, LEADER_PAUSED_LOGS_COMPACTED, MODELS, SEEDS, STAGED,
@@ -15,6 +30,9 @@ use tribunal_machine::bugs::{
 };
 use tribunal_machine::later_bugs::LaterBug;
 
+// A `LaterBug` is a bug that was added after `Wrong` was released. A new variant of that public
+// enum would break users' programs, so such a bug is a bit in the node's configuration instead. The
+// number selects the bit.
 pub(crate) const LEARNER_AHEAD: LaterBug = LaterBug::new(0, "learner-ahead-of-voters");
 pub(crate) const REFUSAL_CONFIRMS: LaterBug = LaterBug::new(1, "refusal-confirms-read-round");
 pub(crate) const NEVER_STANDS: LaterBug = LaterBug::new(2, "restarted-leaver-never-stands");
@@ -30,8 +48,9 @@ pub(crate) const LATER_BUGS: &[LaterBug] = &[
     KEEPS_REFUSED_ADDRESS,
 ];
 
-// These restore the behaviour of earlier releases, so that the traces that their nodes recorded can
-// still be replayed. They are not seeded bugs, because they only cost time or memory.
+// These bits restore the behaviour of earlier releases. A server can record its inputs and outputs
+// in a trace, and the replay of an old trace must follow the rules of its release. They are not
+// seeded bugs, because they only cost time or memory.
 pub(crate) const UNBOUNDED: LaterBug = LaterBug::new(3, "append-of-any-size");
 pub(crate) const COMPACTS_AT_ONCE: LaterBug = LaterBug::new(4, "large-store-compacted-at-once");
 pub(crate) const REPEATS_BLINDLY: LaterBug = LaterBug::new(5, "heartbeat-repeats-long-append");
@@ -42,12 +61,16 @@ pub(crate) const ORDERS_BLINDLY: LaterBug = LaterBug::new(8, "transfer-orders-si
 wrong_versions! {
     /// The catalogue, by name.
     pub const BUGS = [
-        // Runs do not find this bug often enough: new entries must fit below the old end, and all
-        // nodes must crash while only the leader has synced them. With partitions of the leader for
-        // 400 ms, kills of all nodes at any time, 300 clients, and disks of 10 to 60 ms, 8 of 12
-        // runs of 60 s found it; the correct version was valid in 8 of 8. Crashes at a trigger
-        // point (`early-send:append-reply`, `answer`, `persist:truncate-from`) did worse: they
-        // happen before much is acknowledged.
+        // This bug has no `run_args`, because runs do not find it often enough. After a truncation,
+        // the new entries must fit below the old end of the log. Then all nodes must crash while
+        // only the leader has synced those entries.
+        //
+        // The best attempt found the bug in 8 of 12 runs of 60 s, and the correct version was valid
+        // in 8 of 8. It had partitions of the leader for 400 ms, kills of all nodes at any time,
+        // 300 clients, and disks of 10 to 60 ms. Crashes right after a chosen output did worse,
+        // because they happen before much is acknowledged. The outputs were an acknowledgement that
+        // leaves before the disk write (`--crash-after early-send:append-reply`), a response to a
+        // client (`answer`), and a durable truncation (`persist:truncate-from`).
         AckAboveDurableIndex = "ack-above-durable-index" {
             about: "a follower whose log was truncated still considers all indexes up to the old end durable, and acknowledges new entries there before they are written",
             source: "rabbitmq/ra#637",
@@ -185,6 +208,9 @@ wrong_versions! {
                 --crash-after early-answer --fault-interval 900ms --fault-lasts 250ms \
                 --disk-jitter 60ms --election-timeout 200ms --concurrency 20",
         }
+        // An earlier leader has promoted the learner n4, but only n2 has that entry, so n2 needs
+        // n4's vote. Then n4 gets an entry of a later term, and refuses that vote, because its own
+        // log is newer. But n4 never stands itself, because its log says that it is a learner.
         "learner-ahead-of-voters" {
             about: "a new leader sends its first entry to a learner before it is committed; the learner then refuses a voter that has its promotion, but cannot stand itself",
             source: "own: Tribunal's Raft up to 0.4.0",
@@ -318,6 +344,9 @@ wrong_versions! {
             source: "camunda/camunda#60086",
             property: "Election Safety",
         }
+        // Before it answers reads, a leader sends a numbered round of heartbeats, and waits until a
+        // majority has repeated the number. The numbers begin again in each term. So the number in
+        // a reply to an old append must not be sent with the new term.
         "refusal-confirms-read-round" {
             about: "a node refuses an append of an earlier term with its own term and the old round of reads; if the sender leads again, it takes that round as confirmed, and returns stale data",
             source: "own: Tribunal's Raft up to 0.4.0",
@@ -418,6 +447,8 @@ wrong_versions! {
             property: "Durability of Acknowledged Writes",
             hosts: STAGED_AND_RUN,
             check_args: "--profile lagging",
+            // `--crash-after` ends the nodes between the two writes: once the truncation is
+            // durable, or when the append is requested but not yet written.
             run_args: "\
                 --nodes 3 --time 40s --faults crash-at --targets crash-at:all \
                 --crash-after persist:truncate-from,persist-asked:append --crash-within 8 \
@@ -425,10 +456,10 @@ wrong_versions! {
                 --heartbeat 20ms --disk-delay 10ms --disk-jitter 30ms --concurrency 60 --rate 2000 \
                 --keys 12",
         }
-        // No run finds this bug. A crash between the two writes is easy (`persist:vote`), but
-        // another candidate would also have to ask for a vote in the old term. Nodes ask for
-        // pre-votes first. The voter knows the new term and refuses, so the candidate learns that
-        // term.
+        // No run finds this bug. A crash between the two writes is easy to cause
+        // (`--crash-after persist:vote`). But another candidate would then have to ask for a vote
+        // in the old term, and servers ask for pre-votes first. A voter that knows the new term
+        // refuses the pre-vote, and the candidate learns the new term from that refusal.
         VoteClearedBeforeTermWritten = "vote-cleared-before-term-written" {
             about: "a node that enters a later term clears its vote first, and writes the new term with a second write",
             source: "willemt/raft#47; hashicorp/raft#661",

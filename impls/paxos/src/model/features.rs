@@ -1,6 +1,14 @@
-//! The bases and the features of Paxos's generated searches. Next to the predefined searches, a
-//! check generates its own, by combining the two. A *base* is a minimal search, which may start
-//! `behind` a named prefix. A *feature* is a setting or a kind of event, which is added to a base.
+//! The ingredients of the searches that `tribunal check paxos` generates, in addition to its
+//! predefined ones. Bugs often hide where two features meet, such as leases and compaction. One
+//! search with everything would be far too large. So the check adds a few *features* at a time to a
+//! small *base*.
+//!
+//! - A base is a minimal search. It may start `behind` a prefix, which saves the steps to an
+//!   interesting state.
+//! - A feature is a kind of event (`Feature::event`), or some settings under a name
+//!   (`Feature::named`). `needing` gives the lowest bounds with which it can have an effect.
+//!
+//! A feature counts as covered only in a state where `shows_at` sees its effect.
 
 use tribunal_machine::NodeId;
 use tribunal_machine::quorum::Phase;
@@ -20,7 +28,8 @@ use crate::{Paxos, Role, margin};
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (WINDOW.name, u8::MAX)];
 
 /// The shortest useful lease, in ticks: one more than the `margin` that a leader subtracts for
-/// clock drift. A leader trusts it until its next tick.
+/// clock drift. That margin grows only for very long leases, so the one for length 0 applies. A
+/// leader trusts this lease until its next tick.
 const SHORTEST_LEASE: u8 = margin(0) as u8 + 1;
 
 const FULL_WINDOW: &str = "full-window";
@@ -34,6 +43,7 @@ pub(super) fn bases() -> Vec<Profile> {
         .with(Limit::Ticks, 2 * SHORTEST_LEASE)
         .with_setting(SETTINGS, LEASE.name, SHORTEST_LEASE);
     vec![
+        // Two nodes from the start: an election and a write.
         Profile::new("pair", pair.with(Limit::Operations, 1)),
         // `PHASE_1` and `PHASE_2` set the sizes of the quorums. With a quorum of 1 in phase 1, each
         // node can lead without the other, as two of a larger cluster can.
@@ -42,10 +52,14 @@ pub(super) fn bases() -> Vec<Profile> {
             pair.with(Limit::Elections, 2)
                 .with_setting(SETTINGS, PHASE_1.name, 1),
         ),
+        // n1 leads, and nothing else has happened.
         Profile::new("elected", Bounds::of(3)).behind("elected"),
+        // n1 has decided a write, and the others do not know that. An election must preserve it.
         Profile::new("decided", written.with(Limit::Elections, 1)).behind("decided"),
+        // n3 has missed a write that n1 has compacted. One heartbeat lets it notice.
         Profile::new("lagging", written.with(Limit::Timers, 1)).behind("lagging"),
-        // The smallest cluster in which a snapshot is sent, which leaves room for several writes.
+        // n1 has decided and compacted a write by itself, and n2 has asked for it. This is the
+        // smallest cluster in which a snapshot is sent, which leaves room for several writes.
         Profile::new(
             "fetching",
             written
@@ -53,6 +67,7 @@ pub(super) fn bases() -> Vec<Profile> {
                 .with_setting(SETTINGS, PHASE_2.name, 1),
         )
         .behind("fetching"),
+        // n2 has granted n1 a lease. An election can begin before it ends, or after.
         Profile::new("expiring", expiring).behind("leased"),
     ]
 }
@@ -74,8 +89,10 @@ pub(super) fn features() -> Vec<Feature> {
         of_writes(COMPACT_AFTER.name, 2)
             .setting(COMPACT_AFTER.name, 2)
             .setting(KEEP.name, 1),
-        // The value 0 makes every snapshot take several messages.
+        // `chunk=0` sends one part of a snapshot in each message, and adds a second part to the
+        // store. So every snapshot takes several messages.
         Feature::named(CHUNK.name).setting(CHUNK.name, 0),
+        // `limit=1`, with which a single write fills a queue and a message.
         low_limits::feature(),
     ]
 }
@@ -88,8 +105,10 @@ fn with_lease(feature: Feature) -> Feature {
         .needing(Limit::Timers, 1)
 }
 
-/// Returns a feature that needs at least `least` writes. Its `event` is a write, so the generator
-/// can also try the feature with more writes. That matters because a prefix may have used some.
+/// Returns a feature that needs at least `least` writes.
+///
+/// A base's prefix may have used up some of these writes, so that the feature shows no effect. The
+/// generator can then allow more of a feature's `event`. So name writes as that event.
 fn of_writes(name: &str, least: u8) -> Feature {
     let mut feature = Feature::named(name).needing(Limit::Operations, least);
     feature.event = Some(Limit::Operations);
@@ -113,7 +132,9 @@ pub(super) fn shows_at(
     if feature == LEASE.name {
         node.holds_lease(system.config_of(id), cluster.clock(id))
     } else if feature == CHECK_QUORUM.name {
-        // A leader that is a quorum by itself passes every check.
+        // The usual effect is a failed check. But a leader that is a quorum by itself never fails
+        // one. The only trace of the setting is then `heard`, in which a leader notes replies only
+        // with `check-quorum`.
         if system
             .quorums
             .is_quorum_where(Phase::Two, |member| member == id)

@@ -1,6 +1,11 @@
-//! The bases and the features of Zab's generated searches, which a check builds by itself in
-//! addition to the predefined ones. A *base* is a minimal search. A *feature* is a setting or a
-//! kind of event, which generated searches add to the bases.
+//! The building blocks from which `tribunal check zab` and `tribunal check zab-election` generate
+//! searches.
+//!
+//! Predefined searches cover only the cases that their author thought of. So a default check also
+//! generates searches. It takes a *base*, which is a minimal search, and adds *features* to it. A
+//! feature is a kind of event, such as a crash, or a setting, such as `observers`. The check tries
+//! to find, for each pair of features, a state in which both have had an effect. `shows` tells it
+//! whether a feature has.
 
 use crate::{Config, Cursor, Learner, Role, Zab};
 use tribunal_machine::ActivityTracker;
@@ -16,10 +21,12 @@ use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
 use tribunal_search::low_limits;
 
-/// The settings that a real server has on. With `settle-late`, an election waits for a better vote
-/// once a quorum agrees. It is not a feature of its own: only an election of three voters waits,
-/// and that has too many states for most pairs of features. The predefined search `failover` lets
-/// the wait end.
+/// The settings that a real server has on. The generated searches have them on too.
+///
+/// With `settle-late`, an election waits for a better vote once a quorum agrees. That wait is not a
+/// feature, so the check does not pair it with the others. Only an election among three voters
+/// waits, and with a second feature, most such searches would be too large. Instead, the predefined
+/// search `failover` covers the end of the wait by its timer.
 pub(super) const SERVER_SETTINGS: &[(&str, u8)] = &[(CHECK_QUORUM.name, 1), (SETTLE_LATE.name, 1)];
 
 /// Returns the bounds of a base. `rounds` is the number of further election rounds that a search
@@ -30,16 +37,19 @@ fn bounds(nodes: u8, writes: u8, rounds: u8) -> Bounds {
         .with_setting(SETTINGS, ROUNDS.name, rounds)
 }
 
-/// Returns the bases. `behind` names the prefix that each starts from.
+/// Returns the bases of `zab`. `behind` names the prefix that each starts from. `START` means new
+/// nodes, and `ESTABLISHED` a leader that all nodes follow.
 pub(super) fn bases() -> Vec<Profile> {
     vec![
         Profile::new("pair", bounds(2, 1, 2)).behind(START),
         Profile::new("busy-pair", bounds(2, 2, 1)).behind(START),
         Profile::new(ESTABLISHED, bounds(3, 1, 1)).behind(ESTABLISHED),
+        // n3 has missed two writes, and the leader has compacted the first.
         Profile::new("compacted", bounds(3, 2, 0)).behind("compacted"),
     ]
 }
 
+/// Returns the bases of `zab-election`, which has no writes.
 pub(super) fn election_bases() -> Vec<Profile> {
     vec![
         Profile::new("pair", bounds(2, 0, 2)).behind(START),
@@ -47,25 +57,33 @@ pub(super) fn election_bases() -> Vec<Profile> {
     ]
 }
 
+/// Returns the feature that gives a setting this value, and has the setting's name.
 fn setting(setting: &Setting, value: u8) -> Feature {
     Feature::named(setting.name).setting(setting.name, value)
 }
 
+/// Returns the features of `zab`. `needing` raises a bound without which a feature could have no
+/// effect.
 pub(super) fn features() -> Vec<Feature> {
     let mut all = election_features();
     all.extend([
         setting(&LOCAL_READS, 1).needing(Limit::Reads, 1),
+        // An epoch has only one zxid, so the leader steps down after one transaction.
         setting(&COUNTER_MAX, 1),
         // Real servers compact by themselves, and keep some transactions.
         setting(&COMPACT_AFTER, 2).setting(KEEP.name, 1),
-        // With `chunk=0`, every snapshot takes several messages.
+        // Transfers in several messages. The special value `chunk=0` allows one part of a snapshot
+        // in a message, and adds an idle client session, so that even a snapshot of one key has two
+        // parts. `batch=1` allows one transaction in a message.
         setting(&CHUNK, 0).setting(BATCH.name, 1),
         setting(&CAS, 1),
+        // Lowers a server's thresholds, so that one write fills a queue and a message.
         low_limits::feature(),
     ]);
     all
 }
 
+/// Returns the features of `zab-election`, which `zab` has too.
 pub(super) fn election_features() -> Vec<Feature> {
     vec![
         Feature::event(Limit::Elections),
@@ -76,13 +94,14 @@ pub(super) fn election_features() -> Vec<Feature> {
     ]
 }
 
-/// Returns whether `feature` has had an effect in this state of the cluster.
+/// Returns whether `feature` has had an effect in this state of the cluster. `A` says which of the
+/// two systems is checked, and makes no difference here.
 pub(super) fn shows<A: Scope>(
     config: &Config,
     feature: &str,
     cluster: &Cluster<ZabModel<A>>,
 ) -> bool {
-    // `believed` returns a node's state machine, even while its outputs wait for the disk.
+    // `believed` returns a node's state in memory.
     let mut nodes = cluster.nodes().map(|node| cluster.believed(node));
     // The ghost records past events, such as proposals and deliveries.
     let ghost = cluster.ghost();
@@ -91,9 +110,10 @@ pub(super) fn shows<A: Scope>(
         nodes.any(has_checked_quorum)
     } else if feature == OBSERVERS.name {
         let mut observers = config.observers.iter();
-        // An observer has taken over a leader's history.
+        // An observer has taken over a leader's history, and with it the leader's epoch, `current`.
         observers.any(|node| cluster.believed(*node).current > 0)
     } else if feature == COUNTER_MAX.name {
+        // The last zxid of an epoch has been delivered.
         ghost
             .delivered
             .keys()
@@ -111,8 +131,9 @@ pub(super) fn shows<A: Scope>(
     }
 }
 
-/// Returns whether a leader has run a quorum check. It has heard the promises of its followers, and
-/// only a check clears that record.
+/// Returns whether a leader has run a quorum check. A leader with promises has heard from
+/// followers, and only a quorum check clears its record of that. So the record is empty only after
+/// a check.
 fn has_checked_quorum(zab: &Zab) -> bool {
     let Role::Leading(leading) = &zab.role else {
         return false;
