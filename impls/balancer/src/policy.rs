@@ -1,5 +1,8 @@
-//! The choice of the next back end, by the setting `policy`: 0 at random, 1 round robin, 2 weighted
-//! round robin, 3 fewest open requests, 4 consistent hashing.
+//! Chooses the node that executes a request. Every node of the balancer is a *front end*, which
+//! receives requests from clients, and a *back end*, which executes them. A back end is *available*
+//! to a front end unless that suspects it of having failed.
+//!
+//! The setting `policy` selects the rule. A branch that compares `bug` with a name is a seeded bug.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,12 @@ use tribunal_own::{Host, NodeId};
 
 use super::{Balancer, POLICY, WEIGHT};
 
-/// The number of the policy of consistent hashing.
+// The values of the setting `policy`.
+const RANDOM: u8 = 0;
+pub(super) const ROUND_ROBIN: u8 = 1;
+pub(super) const BY_WEIGHT: u8 = 2;
+pub(super) const FEWEST_OPEN: u8 = 3;
+/// Consistent hashing.
 pub(super) const BY_KEY: u8 = 4;
 
 /// A policy for choosing back ends, with its settings.
@@ -17,6 +25,7 @@ pub struct Policy {
     number: u8,
     /// The weight of n1; all others have 1.
     weight: u8,
+    /// The name of the seeded bug that is turned on, if any.
     bug: Option<&'static str>,
 }
 
@@ -47,89 +56,101 @@ pub struct Turns {
     last: NodeId,
     /// The number of turns by which each node is behind its share, for choices by weight.
     behind: BTreeMap<NodeId, i64>,
-    /// The number of requests given to each node since the set of available nodes changed.
+    /// For each available node, the number of requests that it was given since the set of available
+    /// nodes changed.
     pub(super) given: BTreeMap<NodeId, u64>,
 }
 
 impl Turns {
-    /// Chooses one of the `free` nodes, which must not be empty. `busy` has the number of open
-    /// requests of each node. `draw` seeds the random policy, and differs with each request: it has
-    /// the front end, the number of its start, and the number of the request.
+    /// Chooses one of the `available` nodes, which must not be empty.
+    ///
+    /// `seed` is for the random policy, and differs with each request. It has the front end, the
+    /// number of times that it has started, and the number of the request since then.
     pub(super) fn next(
         &mut self,
         policy: Policy,
         nodes: &[NodeId],
-        free: &[NodeId],
-        busy: &BTreeMap<NodeId, u64>,
+        available: &[NodeId],
+        open_requests: &BTreeMap<NodeId, u64>,
         key: u64,
-        draw: (NodeId, u64, u64),
+        seed: (NodeId, u64, u64),
     ) -> NodeId {
-        if !self.given.keys().eq(free) {
+        if !self.given.keys().eq(available) {
             // Other nodes are available now, so the shares start again.
-            self.given = free.iter().map(|node| (*node, 0)).collect();
+            self.given = available.iter().map(|node| (*node, 0)).collect();
             self.behind.clear();
         }
         let chosen = match policy.number {
-            0 => {
-                let (node, start, number) = draw;
+            RANDOM => {
+                let (node, start, number) = seed;
                 let drawn = mix_bits(mix_bits(mix_bits(node.0.into()) ^ start) ^ number);
-                free[(drawn % free.len() as u64) as usize]
+                available[(drawn % available.len() as u64) as usize]
             }
-            1 => self.round_robin(free, policy),
-            2 => self.by_weight(free, policy),
-            3 => {
-                let waiting = |node: &&NodeId| busy.get(node).copied().unwrap_or(0);
+            ROUND_ROBIN => self.round_robin(available, policy),
+            BY_WEIGHT => self.by_weight(available, policy),
+            FEWEST_OPEN => {
+                let waiting = |node: &&NodeId| open_requests.get(node).copied().unwrap_or(0);
                 let least = match policy.bug {
-                    Some("busiest-first") => free.iter().max_by_key(waiting),
-                    _ => free.iter().min_by_key(waiting),
+                    Some("busiest-first") => available.iter().max_by_key(waiting),
+                    _ => available.iter().min_by_key(waiting),
                 };
                 least.copied().unwrap_or_default()
             }
-            _ => by_key(key, nodes, free, policy.bug),
+            _ => by_key(key, nodes, available, policy.bug),
         };
         self.last = chosen;
         *self.given.entry(chosen).or_default() += 1;
         chosen
     }
 
-    fn round_robin(&self, free: &[NodeId], policy: Policy) -> NodeId {
-        let later = free.iter().find(|node| **node > self.last);
+    fn round_robin(&self, available: &[NodeId], policy: Policy) -> NodeId {
+        let later = available.iter().find(|node| **node > self.last);
         match policy.bug {
-            Some("begins-with-the-first") => free[0],
-            _ => *later.unwrap_or(&free[0]),
+            Some("begins-with-the-first") => available[0],
+            _ => *later.unwrap_or(&available[0]),
         }
     }
 
     /// Chooses the node that is furthest behind, to spread its turns (smooth weights, nginx 1.3.1).
-    fn by_weight(&mut self, free: &[NodeId], policy: Policy) -> NodeId {
+    fn by_weight(&mut self, available: &[NodeId], policy: Policy) -> NodeId {
         if policy.bug == Some("weights-in-bursts") {
-            let all: u64 = self.given.values().sum();
-            let turns =
-                |node: &NodeId| std::iter::repeat_n(*node, policy.weight_of(*node) as usize);
-            let weights: Vec<NodeId> = free.iter().flat_map(turns).collect();
-            return weights[all as usize % weights.len()];
+            return self.by_weight_in_bursts(available, policy);
         }
-        let total: i64 = free.iter().map(|node| policy.weight_of(*node)).sum();
-        for node in free {
+
+        // In each turn, every node falls behind by its weight, and the chosen one catches up by the
+        // sum of all weights. With the weights 2, 1 and 1, the order is n1, n2, n3, n1.
+        let total: i64 = available.iter().map(|node| policy.weight_of(*node)).sum();
+        for node in available {
             *self.behind.entry(*node).or_default() += policy.weight_of(*node);
         }
         // On a tie, the lowest node wins.
         let furthest = |node: &&NodeId| (self.behind[*node], std::cmp::Reverse(**node));
-        let chosen = free.iter().max_by_key(furthest);
+        let chosen = available.iter().max_by_key(furthest);
         let chosen = chosen.copied().unwrap_or_default();
         *self.behind.entry(chosen).or_default() -= total;
         chosen
     }
+
+    /// A seeded bug: gives each node all its turns in a row.
+    fn by_weight_in_bursts(&self, available: &[NodeId], policy: Policy) -> NodeId {
+        let all: u64 = self.given.values().sum();
+        let turns = |node: &NodeId| std::iter::repeat_n(*node, policy.weight_of(*node) as usize);
+        let rotation: Vec<NodeId> = available.iter().flat_map(turns).collect();
+        rotation[all as usize % rotation.len()]
+    }
 }
 
 /// The back end of a key, by consistent hashing.
-pub fn by_key(key: u64, nodes: &[NodeId], free: &[NodeId], bug: Option<&str>) -> NodeId {
+pub fn by_key(key: u64, nodes: &[NodeId], available: &[NodeId], bug: Option<&str>) -> NodeId {
     if bug == Some("keys-by-remainder") {
-        return free[(mix_bits(key) % free.len() as u64) as usize];
+        return available[(mix_bits(key) % available.len() as u64) as usize];
     }
 
-    let available = nodes.iter().copied().filter(|node| free.contains(node));
-    ring::node_of_key(key, available).unwrap_or(free[0])
+    let candidates = nodes
+        .iter()
+        .copied()
+        .filter(|node| available.contains(node));
+    ring::node_of_key(key, candidates).unwrap_or(available[0])
 }
 
 #[cfg(test)]
@@ -145,9 +166,9 @@ mod tests {
         };
         let mut turns = Turns::default();
         for request in 0..requests {
-            let busy = BTreeMap::new();
-            let draw = (NodeId(1), 1, request);
-            turns.next(policy, &nodes, &nodes, &busy, request, draw);
+            let open_requests = BTreeMap::new();
+            let seed = (NodeId(1), 1, request);
+            turns.next(policy, &nodes, &nodes, &open_requests, request, seed);
         }
         turns.given.into_values().collect()
     }

@@ -2,12 +2,17 @@
 //! specification of a counter.
 //!
 //! Every node is a *front end*, which passes on the requests of clients, and a *back end*, which
-//! executes them. The setting `policy` chooses the back end: 1 is round robin, 2 weighted round
-//! robin, 3 the fewest open requests, and 4 consistent hashing.
+//! executes them on a shared *store*: a replicated log of the executed requests. The setting
+//! `policy` chooses the back end: 1 is round robin, 2 weighted round robin, 3 the fewest open
+//! requests, and 4 consistent hashing.
+//!
+//! Each front end has a failure detector, `watch`. It *suspects* a back end that has missed as many
+//! heartbeats as the setting `patience` says. All other back ends are *available*. A front end
+//! keeps its unanswered requests in `waiting`, each with the back end that it is `at`.
 
 use tribunal_own::{Check, Cluster, Judgement, Limit, Model, NodeId, Property};
 
-use super::policy::{BY_KEY, by_key};
+use super::policy::{BY_KEY, BY_WEIGHT, FEWEST_OPEN, ROUND_ROBIN, by_key};
 use super::{Balancer, PATIENCE, POLICY, WEIGHT};
 
 pub(super) fn properties() -> Vec<Property<Balancer>> {
@@ -55,8 +60,8 @@ fn nothing_waits_at_a_suspect(
         return Ok(());
     };
     let mut waiting = front.waiting.values();
-    let is_lost = |at: NodeId| at != node && front.watch.suspects(at, patience);
-    match waiting.find(|waiting| is_lost(waiting.at)) {
+    let is_suspected = |at: NodeId| at != node && front.watch.suspects(at, patience);
+    match waiting.find(|waiting| is_suspected(waiting.at)) {
         None => Ok(()),
         Some(waiting) => Err(format!(
             "a request waits at {}, which {node} suspects",
@@ -69,15 +74,16 @@ fn fair_shares(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeI
     let Some(front) = cluster.shown(node) else {
         return Ok(());
     };
+    // The number of requests that this front end has given to each available back end.
     let given = &front.turns.given;
     let all: u64 = given.values().sum();
     // The setting `weight` is that of n1. All other back ends have the weight 1.
     let weight = |node: &NodeId| match (setting(model, *node, POLICY.name), node) {
-        (2, NodeId(1)) => u64::from(setting(model, *node, WEIGHT.name)),
+        (BY_WEIGHT, NodeId(1)) => u64::from(setting(model, *node, WEIGHT.name)),
         _ => 1,
     };
     let total: u64 = given.keys().map(weight).sum();
-    let is_round_robin = matches!(setting(model, node, POLICY.name), 1 | 2);
+    let is_round_robin = matches!(setting(model, node, POLICY.name), ROUND_ROBIN | BY_WEIGHT);
     // Compare each count with its share. Both sides are multiplied by the sum of the weights, to
     // avoid fractions.
     let is_off =
@@ -89,7 +95,8 @@ fn fair_shares(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: NodeI
 }
 
 fn least_to_do(model: &Model<Balancer>, before: Option<&Balancer>, after: &Balancer) -> Judgement {
-    let Some(before) = before.filter(|_| setting(model, NodeId(1), POLICY.name) == 3) else {
+    let Some(before) = before.filter(|_| setting(model, NodeId(1), POLICY.name) == FEWEST_OPEN)
+    else {
         return Ok(());
     };
     // Find the request that this step has added, if any.
@@ -97,12 +104,14 @@ fn least_to_do(model: &Model<Balancer>, before: Option<&Balancer>, after: &Balan
     let Some((new, waiting)) = after.waiting.iter().find(|(number, _)| is_new(number)) else {
         return Ok(());
     };
-    let has = |node: NodeId| {
+    let open_requests_at = |node: NodeId| {
         let others = after.waiting.iter().filter(|(number, _)| *number != new);
         others.filter(|(_, waiting)| waiting.at == node).count()
     };
-    let least = after.turns.given.keys().map(|node| has(*node)).min();
-    match least.is_none_or(|least| has(waiting.at) <= least) {
+    // `given` has an entry for each back end that was available for this request.
+    let available = after.turns.given.keys();
+    let least = available.map(|node| open_requests_at(*node)).min();
+    match least.is_none_or(|least| open_requests_at(waiting.at) <= least) {
         true => Ok(()),
         false => Err(format!(
             "{} gets another request, and has more than others",
@@ -118,18 +127,18 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
     };
     let patience = setting(model, node, PATIENCE.name);
     let nodes: Vec<NodeId> = cluster.nodes().collect();
-    let is_free = |other: &NodeId| *other == node || !front.watch.suspects(*other, patience);
-    let free: Vec<NodeId> = nodes.iter().copied().filter(is_free).collect();
-    if free.len() == nodes.len() {
+    let is_available = |other: &NodeId| *other == node || !front.watch.suspects(*other, patience);
+    let available: Vec<NodeId> = nodes.iter().copied().filter(is_available).collect();
+    if available.len() == nodes.len() {
         return Ok(());
     }
     let bug = model.setup_of(node).bug;
     // Try a small sample of keys.
     for key in 0..8 {
         let before = by_key(key, &nodes, &nodes, bug);
-        let after = by_key(key, &nodes, &free, bug);
-        // A key may move only if its back end is suspected, and so not among the `free` nodes.
-        if before != after && free.contains(&before) {
+        let after = by_key(key, &nodes, &available, bug);
+        // A key may move only if its back end is suspected.
+        if before != after && available.contains(&before) {
             return Err(format!(
                 "key {key} moves from {before} to {after}, and {before} is there"
             ));
@@ -138,13 +147,13 @@ fn least_movement(model: &Model<Balancer>, cluster: &Cluster<Balancer>, node: No
     Ok(())
 }
 
-/// Checks that each key was served only by its own back end. The store's disk shows which node has
-/// executed each request.
+/// Checks that each key was served only by its own back end, if no back end can have been
+/// suspected.
 fn one_back_end(model: &Model<Balancer>, cluster: &Cluster<Balancer>) -> Judgement {
     let first = NodeId(1);
-    // A suspicion takes `patience` missed heartbeats, and each heartbeat uses one timer. A
-    // simulation has unlimited timers, whatever its bounds say, so also look at the timers that are
-    // left.
+    // Each missed heartbeat takes one expiry of a timer. So a search with fewer expiries than
+    // `patience` has no suspicions. A simulation ignores that bound, which shows in the number of
+    // expiries that it has left.
     let timers = model.bounds().get(Limit::Timers);
     let may_suspect =
         timers.max(cluster.left(Limit::Timers)) >= setting(model, first, PATIENCE.name);
@@ -153,6 +162,8 @@ fn one_back_end(model: &Model<Balancer>, cluster: &Cluster<Balancer>) -> Judgeme
     }
 
     let nodes: Vec<NodeId> = cluster.nodes().collect();
+    // With the setting `log=0`, n1 alone keeps the store's log. Each entry names the back end that
+    // has executed it.
     for (back_end, request) in cluster.durable(first).store.calls_in_single_log() {
         let key = request.call.key;
         let own = by_key(key, &nodes, &nodes, model.setup_of(first).bug);

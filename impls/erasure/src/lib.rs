@@ -5,12 +5,31 @@
 //! Atomic Storage: Cadambe, Lynch, Médard and Musial, "A Coded Shared Atomic Memory Algorithm for
 //! Message Passing Architectures", 2014). The nodes agree to exclude a node that stays away, as a
 //! disk array does, and continue without it. When a node starts, it looks for pieces that its disk
-//! has damaged, and these are repaired. Heartbeats list the versions that a node knows, page by page,
-//! so a node also learns of writes that it has missed.
+//! has damaged, and these are repaired. Heartbeats list the versions that a node knows, page by
+//! page, so a node also learns of writes that it has missed.
 //!
 //! The store demonstrates how coded storage stays linearizable through failures and repairs. It is
 //! not an object store: all pieces stay in memory, clients cannot delete a key, and every change of
 //! the nodes rewrites all values.
+//!
+//! # Reads and writes
+//!
+//! Each write makes a new version of its text, which a `Tag` names. The node that receives a
+//! request goes through the phases below. In each, it sends a `Question` to all nodes that store
+//! pieces, and waits for answers from a quorum. A `Round` identifies one such phase.
+//!
+//! | phase | write | read |
+//! |---|---|---|
+//! | 1 | `Newest`: find the newest finished version | `Newest` |
+//! | 2 | `Store`: give each node its piece of the next version | `Fetch`: collect enough pieces of that version |
+//! | 3 | `Finish`: announce that the version is *finished* | |
+//!
+//! So a version is finished once a quorum has stored its pieces. Only then can reads see it, and
+//! nodes delete the older ones. A *repair* reads a text, and then stores and finishes the same
+//! version again.
+//!
+//! The set of excluded nodes is kept in a separate log, the *membership log*, which Raft
+//! replicates.
 //!
 //! # Start here
 //!
@@ -37,10 +56,14 @@
 //! not excluded is a *keeper*.
 //!
 //! A node that is unreachable for `patience` heartbeats, which is two seconds by default, is
-//! excluded by the others, which rewrite its pieces. They exclude only one node at a time, and at
-//! least two stay, unless there are only two. So two nodes of five may be missing only if they fail
-//! one after the other. Otherwise, the cluster stops until one returns. A value that was written
-//! meanwhile has no spare piece until an excluded node is back and has been repaired.
+//! excluded by the others, which then repair all texts. The next node can be excluded only after
+//! those repairs. At least two keepers stay, except in a cluster of two nodes.
+//!
+//! Take five nodes and a parity of 2. Three pieces restore a text, and a quorum is four nodes. If
+//! one node fails, it is excluded, and the other four repair. If a second fails after that, it is
+//! excluded too, and the last three go on. Their new values have no spare piece until a node is
+//! back and has been repaired. But if two nodes fail at once, the repairs find no quorum, and the
+//! cluster stops until one returns.
 //!
 //! A node that misses a write in a shorter absence gets its piece too. Each heartbeat lists the
 //! versions of 256 values, so a pass through a million values takes three minutes.
@@ -116,7 +139,8 @@ const VERSIONS_MAX: usize = 256;
 /// The request number for changes of the excluded nodes.
 const CHANGE_ID: RequestId = RequestId(0);
 
-/// Identifies a question and its answers: the start of the asking node, and a number.
+/// Identifies a question and its answers. It has the number of times that the asking node has
+/// started, and the number of the question since then.
 pub type Round = (u64, u64);
 
 /// The messages between nodes.
@@ -188,7 +212,8 @@ impl Durable {
     }
 
     /// Returns the keys of which the disk has a version, except those that a second write has
-    /// overwritten.
+    /// overwritten. The file system `files` writes each of its chunks once, and frees it by a
+    /// second write. So for `files`, these are the chunks that are in use.
     pub fn texts_written_once(&self) -> impl Iterator<Item = u64> {
         let begun = self.shelves.iter().filter(|(_, shelf)| shelf.has_version());
         begun.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
@@ -236,9 +261,11 @@ pub struct Erasure {
     asked: u64,
     /// The running operations, by the numbers of their current rounds.
     operations: BTreeMap<u64, Operation>,
+    /// The membership log. `held()` returns this node's copy of its state, with the excluded nodes
+    /// and the number of changes so far.
     members: Subprotocol<Replicated<Members>>,
-    /// The highest number of membership changes that the node has known, even before its latest
-    /// start.
+    /// The highest number of membership changes that the node has ever known. After a restart, the
+    /// copy has to catch up with the log, and may have fewer until then.
     changes: u64,
     watch: FailureDetector,
     /// The change that this node has proposed, until the log responds.
@@ -250,8 +277,10 @@ pub struct Erasure {
     repairs: (Option<u64>, BTreeSet<u64>),
     /// The excluded nodes that this node has heard from since its last heartbeat.
     back: BTreeSet<NodeId>,
-    /// The first text whose version the next heartbeat lists. `HashedIfSet` leaves a default value
-    /// out of the node's hash, so that traces of earlier releases still match.
+    /// The first text whose version the next heartbeat lists.
+    ///
+    /// `HashedIfSet` is a plain wrapper, hence `.0`. It leaves a default value out of the node's
+    /// hash, so that the hashes that earlier releases have recorded still match.
     next_listed: HashedIfSet<u64>,
     /// Slows down repairs and repeated questions if the texts are large.
     pace: HashedIfSet<Pace>,
@@ -259,12 +288,15 @@ pub struct Erasure {
 
 impl Erasure {
     /// Returns the keys in this range that the node has heard of, except those that a second write
-    /// has overwritten. This node need not have a piece of them.
+    /// has overwritten. This node need not have a piece of them. `files` uses this to find chunks
+    /// to free.
     pub fn texts_not_overwritten(&self, keys: impl RangeBounds<u64>) -> impl Iterator<Item = u64> {
         let shelves = self.shelves.range(keys);
         shelves.filter_map(|(key, shelf)| (!shelf.is_overwritten()).then_some(*key))
     }
 
+    /// Returns the current keepers. Here and below, a branch that tests a bug's name is a seeded
+    /// bug. One that tests `has_bug` restores the behaviour of an earlier release.
     fn keepers(&self, setup: &Setup) -> BTreeSet<NodeId> {
         let patience = self.patience(setup);
         let out = &self.members.held().out;
@@ -424,8 +456,9 @@ impl Erasure {
             return;
         };
         operation.record_answer(from, answer, host.setup());
-        let tag = (host.id(), (self.starts, number));
-        let Some(next) = operation.next_phase(code, quorum, tag) else {
+        // A write makes the tag of its new version unique with this node and this round.
+        let writer = (host.id(), (self.starts, number));
+        let Some(next) = operation.next_phase(code, quorum, writer) else {
             return;
         };
         let operation = self.operations.remove(&number);
@@ -496,9 +529,10 @@ impl Erasure {
     /// Returns the number of missed heartbeats after which a node is suspected. It is at least 2
     /// after the first change.
     ///
-    /// With a patience of 1, a node suspects all others at each of its own heartbeats, which saves
-    /// a search a step. If that went on, a healthy node would leave and return forever, and each
-    /// change would restart all operations.
+    /// With a patience of 1, a node suspects all others at each of its own heartbeats. Some
+    /// searches use that value, because it saves a step on the way to an exclusion. But if it
+    /// stayed at 1, a healthy node would leave and return forever, and each change would restart
+    /// all operations.
     fn patience(&self, setup: &Setup) -> u8 {
         let least = if self.changes == 0 { 1 } else { 2 };
         setup.setting(PATIENCE.name).max(least)
@@ -520,13 +554,15 @@ impl Erasure {
         // changes, so it must then readmit itself.
         let back = heard.into_iter().chain([host.id()]).find(is_out);
         let gone = host.peers().find(|node| !is_out(node) && is_silent(node));
-        // `In` and `Out` are the changes of earlier releases. `Return` and `Leave` do the same, but
-        // are allowed under other conditions.
+        // Earlier releases proposed `In` and `Out`. `Return` differs from `In` in that it rarely
+        // waits for repairs, which may need the returning node. `Leave` differs from `Out` in that
+        // it keeps two keepers.
         let changes = if host.setup().has_bug(RETURNS_AFTER_REPAIRS) {
             [back.map(Change::In), gone.map(Change::Out)]
         } else {
             [back.map(Change::Return), gone.map(Change::Leave)]
         };
+        // `keeps_log` is true on the leader of the membership log.
         let is_allowed = |change: &Change| members.allows(*change, host.setup());
         if let Some(change) = changes.into_iter().flatten().find(is_allowed)
             && self.members.keeps_log(host.id())
@@ -577,18 +613,21 @@ impl Erasure {
             return self.fill_gaps(host);
         }
         // A new change restarts the repairs with all finished texts.
-        if self.repairs.0 != Some(changes) {
+        let (repairs_are_for, _) = self.repairs;
+        if repairs_are_for != Some(changes) {
             let shelves = self.shelves.iter();
             let written = shelves.filter(|(_, shelf)| shelf.finished != Tag::default());
             self.repairs = (Some(changes), written.map(|(key, _)| *key).collect());
         }
         let running = self.operations.values().filter(|one| one.request.is_none());
         let running: BTreeSet<u64> = running.map(|operation| operation.key).collect();
-        if running.is_empty() && self.repairs.1.is_empty() {
+        let (_, remaining) = &self.repairs;
+        if running.is_empty() && remaining.is_empty() {
             return self.propose_change(Change::Repaired(changes, host.id()), host);
         }
         for _ in running.len()..self.pace.0.repairs_max(host.setup()) {
-            if let Some(key) = self.repairs.1.pop_first() {
+            let (_, remaining) = &mut self.repairs;
+            if let Some(key) = remaining.pop_first() {
                 self.start_operation(Operation::new(None, key, TextCall::Read), host);
             }
         }
@@ -767,9 +806,13 @@ impl Protocol for Erasure {
 
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
-    /// Varies the patience, because with its default no seed is long enough to exclude a node.
+    /// Varies the patience in simulations, because with its default none is long enough to exclude
+    /// a node.
     const SEED_SETTINGS: &'static [(&'static str, &'static [u8])] =
         &[(PATIENCE.name, &[PATIENCE.default, 2, 3])];
+    /// `LOG` says where the membership log is kept: by Raft, or with 0 only on n1, which leaves
+    /// fewer states. `COMPACT` says when that log is compacted. The last two limit queues and
+    /// batches.
     const SETTINGS: &'static [Setting] = &[
         PARITY,
         KEEPERS,
@@ -848,8 +891,8 @@ impl Protocol for Erasure {
         properties::every_keeper_has_its_pieces(model, cluster)
     }
 
-    /// Returns whether further damage could lose data. The model damages no disk while this is true
-    /// for any node.
+    /// Returns whether repairs are still needed, so that further damage could lose data. The model
+    /// damages no disk while this is true for any node.
     fn repairs(&self, setup: &Setup) -> bool {
         // After a restart, a node's log may be the only remaining record of its damage.
         let is_informed = self.knows_members() && !self.members.has_unapplied_calls();

@@ -1,14 +1,26 @@
-//! The membership: all nodes agree, through a log, on which of them are *keepers* that store pieces
-//! of the values (*texts*). Below, n is the number of keepers, and k the number of pieces that
-//! restore a text. In the code, they are `count` and `data`.
+//! The rules for changing the members of the erasure-coded store. All nodes apply the same changes,
+//! through a replicated log.
 //!
-//! Only one node leaves or returns at a time. So a read still finds enough pieces of earlier writes:
-//! quorums of ⌈(n + k) / 2⌉ before the change and ⌈(n - 1 + k) / 2⌉ after it have k nodes in common.
+//! The store splits each value (*text*) into pieces, one for each *keeper*: a node that stores
+//! pieces and is not excluded. With n keepers, and k pieces to restore a text, a quorum is
+//! ⌈(n + k) / 2⌉. A version of a text is *finished* once a quorum has stored its pieces. A keeper
+//! *knows* a text if it has heard of a finished version, even without holding a piece.
 //!
-//! A node leaves only when all missing pieces are restored. A return must not wait for that,
-//! because the repairs may need the node. A return is safe at once if it restores the previous
-//! state. It is also safe if a quorum leaves out fewer than k keepers: at least k keepers know each
-//! finished version, so one of them is in the quorum.
+//! One change of the keepers is safe by itself: quorums of ⌈(n + k) / 2⌉ before it and
+//! ⌈(n - 1 + k) / 2⌉ after it have k nodes in common. So a read still finds enough pieces of
+//! earlier writes. Two changes in a row may lose that. So after each change, every keeper
+//! *repairs*: it reads all texts that it knows, and stores their pieces on the current keepers. The
+//! next change usually waits for these repairs:
+//!
+//! | change | allowed if |
+//! |---|---|
+//! | `Out` | all other keepers have repaired, and fewer nodes are excluded than pieces may be missing |
+//! | `Leave` | `Out` is allowed, and either two keepers remain, or there are only two nodes and both have repaired |
+//! | `In` | all keepers have repaired, or the node was the last to leave |
+//! | `Return` | `In` is allowed, or the new quorum leaves out fewer than k keepers |
+//!
+//! The store proposes only `Leave` and `Return`. Logs of earlier releases have `Out` and `In`,
+//! whose rules must therefore stay as they are.
 
 use std::collections::BTreeSet;
 
@@ -43,7 +55,7 @@ pub struct Members {
     pub out: BTreeSet<NodeId>,
     /// The nodes that have not finished their repairs.
     repairing: BTreeSet<NodeId>,
-    /// The last node that was excluded, if there was no change since.
+    /// The last node that was excluded, unless any node has returned since.
     gone: Option<NodeId>,
 }
 
@@ -59,39 +71,46 @@ impl Members {
 
     /// Returns whether a change is safe in this state.
     pub fn allows(&self, change: Change, setup: &Setup) -> bool {
-        let places = piece_holders(setup);
-        let data = Code::from_setup(setup).data;
-        let keepers = places.iter().filter(|node| !self.out.contains(node));
-        let count = keepers.clone().count();
-        let mut waits = keepers.filter(|node| !self.has_repaired(**node));
+        // The keepers and the excluded nodes.
+        let holders = piece_holders(setup);
+        let k = Code::from_setup(setup).data;
+        let keepers = holders.iter().filter(|node| !self.out.contains(node));
+        let n = keepers.clone().count();
+        let mut repairing = keepers.filter(|node| !self.has_repaired(**node));
         match change {
             Change::Repaired(changes, _) => changes == self.changes,
             Change::Damaged(_) => true,
             // The leaving node need not have finished its own repairs. The remaining keepers know
             // the same texts, because a quorum knows each finished version.
             Change::Out(node) => {
-                places.contains(&node)
+                holders.contains(&node)
                     && !self.out.contains(&node)
                     && self.out.len() < Code::from_setup(setup).parity
-                    && waits.all(|waits| *waits == node)
+                    && repairing.all(|keeper| *keeper == node)
             }
+            // The return of the last node to leave only undoes that change. Every version was then
+            // written under one of these two sets of keepers, which are one change apart.
             Change::In(node) => {
-                self.out.contains(&node) && (self.gone == Some(node) || waits.next().is_none())
+                let undoes_last_change = self.gone == Some(node);
+                self.out.contains(&node) && (undoes_last_change || repairing.next().is_none())
             }
-            // A single keeper is the only node to know its texts, until it has repaired them for
-            // another. So a single keeper may remain only if there are just two nodes, and both
-            // know all texts.
+            // A keeper that is left alone is the only node to know its new texts. Until it has
+            // repaired them for a returning node, they would vanish with it. So two keepers must
+            // remain. The exception is a cluster of two nodes, if the leaving node has finished its
+            // repairs too.
             Change::Leave(node) => {
-                let is_spare = count > 2 || places.len() == 2 && self.has_repaired(node);
-                is_spare && self.allows(Change::Out(node), setup)
+                let do_two_remain = n > 2;
+                let is_repaired_pair = holders.len() == 2 && self.has_repaired(node);
+                (do_two_remain || is_repaired_pair) && self.allows(Change::Out(node), setup)
             }
+            // A return should not wait for the repairs, because they may need the node. At least k
+            // keepers know each finished version. So if a quorum leaves out fewer than k, it
+            // includes one of them, and the return is safe at once.
             Change::Return(node) => {
-                // After the return, there are n + 1 keepers, and a quorum has ⌈(n + 1 + k) / 2⌉. So
-                // it leaves out ⌊(n + 1 - k) / 2⌋. If that is less than k, the return is safe at
-                // once.
-                let beyond_quorum = (count + 1 - data) / 2;
-                self.out.contains(&node) && beyond_quorum < data
-                    || self.allows(Change::In(node), setup)
+                // After the return, there are n + 1 keepers, and a quorum has ⌈(n + 1 + k) / 2⌉.
+                let left_out_by_quorum = (n + 1 - k) / 2;
+                let is_safe_at_once = self.out.contains(&node) && left_out_by_quorum < k;
+                is_safe_at_once || self.allows(Change::In(node), setup)
             }
         }
     }
@@ -102,7 +121,8 @@ impl Members {
                 self.repairing.remove(&node);
                 return;
             }
-            // All nodes write the texts that they know again, and repeat their open operations.
+            // The keepers stay the same. This counts as a change only to start the repairs, which
+            // replace the damaged pieces.
             Change::Damaged(_) => {}
             Change::Out(node) | Change::Leave(node) => {
                 self.out.insert(node);

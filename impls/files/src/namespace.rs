@@ -1,4 +1,15 @@
-//! The log of names: the paths, and the chunks of each file.
+//! The metadata of the distributed file system: the tree of paths, and the list of chunks of each
+//! file. The chunks themselves are in a separate erasure-coded store.
+//!
+//! `Namespace` is a sequential state machine. Nodes put their `NameCall`s into a replicated log,
+//! and each applies that log to its own copy.
+//!
+//! Most calls return a `TreeReturn`, which goes to the client as it is. Two of its variants need a
+//! word:
+//!
+//! - `Behind(offset)` is a successful append, whose text begins at this offset.
+//! - `Taken` refuses a change. The path exists already, is the root, is a folder that is not empty,
+//!   or lies within the folder that is moved.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +27,7 @@ pub struct Chunk {
     pub length: u64,
 }
 
-/// The calls of nodes to the names, through the log.
+/// The operations on a `Namespace`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum NameCall {
     /// Create an empty file.
@@ -38,10 +49,10 @@ pub enum NameCall {
     Delete(String),
 }
 
-/// The responses of the log of names.
+/// The result of a `NameCall`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum NameReturn {
-    /// The answer for the client.
+    /// A final response, which the node passes on to its client.
     Told(TreeReturn),
     /// The chunks of the file.
     Chunks(Vec<Chunk>),
@@ -90,7 +101,8 @@ impl Namespace {
         match file.or_insert_with(|| Some(Vec::new())) {
             Some(chunks) => {
                 chunks.push(chunk);
-                TreeReturn::Behind(total_length(chunks) - chunk.length)
+                let offset = total_length(chunks) - chunk.length;
+                TreeReturn::Behind(offset)
             }
             None => TreeReturn::OtherKind,
         }
@@ -100,7 +112,7 @@ impl Namespace {
         if !self.paths.contains_key(from) || !self.has_folder_of(to) {
             return TreeReturn::Missing;
         }
-        // A folder cannot be moved into itself.
+        // A folder cannot be moved into itself, except with the seeded bug of this name.
         let is_below = path_below(to, from).is_some() && bug != Some("moves-into-itself");
         if self.paths.contains_key(to) || is_below {
             return TreeReturn::Taken;
@@ -146,7 +158,8 @@ impl Namespace {
             NameCall::Replace(path, chunks) => {
                 self.paths.insert(path.clone(), Some(chunks.clone()));
                 let last = chunks.last().map_or(0, |last| last.length);
-                TreeReturn::Behind(total_length(chunks) - last)
+                let offset = total_length(chunks) - last;
+                TreeReturn::Behind(offset)
             }
             NameCall::Look(path) => match self.paths.get(path) {
                 Some(Some(chunks)) => return NameReturn::Chunks(chunks.clone()),
@@ -186,7 +199,8 @@ impl Object for Namespace {
         names.execute(call, setup.bug)
     }
 
-    /// Returns the sample call with this number, for models of this object.
+    /// Returns a sample update. `Object` requires these, so that a model checker's clients have
+    /// calls to make. The file system's own clients do not use them.
     fn change(number: u64) -> NameCall {
         let (key, length) = (number, 1);
         NameCall::Append("a".to_owned(), Chunk { key, length })

@@ -1,13 +1,17 @@
-//! Frees *orphans*: chunks that no file has (Ghemawat, Gobioff and Leung 2003, §4.4).
+//! Garbage collection for the distributed file system. It frees *orphans*: chunks that no file has
+//! (Ghemawat, Gobioff and Leung 2003, §4.4).
 //!
-//! An append can fail after its chunk is written, and a node can crash in the middle of an append
-//! or a delete. Only the node that wrote a chunk can add it to a file, through the *names*: the
-//! replicated log of paths and their chunks. So that node knows when this can no longer happen.
-//! Either the append has ended, or it dates from before a restart, and the node's copy of the names
-//! has all calls from that time.
+//! An append first writes a chunk to an erasure-coded store (`self.chunks`), in which each chunk is
+//! a register that holds a text. It then adds the chunk to its file in the *names* (`self.names`):
+//! the replicated log of paths and their chunks. An orphan remains if the second step fails, or if
+//! a node crashes in the middle of an append or a delete.
 //!
-//! A chunk is written once, and freed by a second write. The field `sweep` is wrapped in
-//! `HashedIfSet`, hence `sweep.0`.
+//! Only the node that wrote a chunk can add it to a file. So each node *sweeps* its own chunks, and
+//! frees those for which this can no longer happen. Either the append has ended, or it dates from
+//! before a restart, and the node's copy of the names has all calls from that time.
+//!
+//! The node's field `sweep` holds a `Sweep` in a wrapper that only affects hashing, hence
+//! `sweep.0`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,7 +39,8 @@ pub(super) struct Sweep {
 }
 
 impl Files {
-    /// Replaces a chunk with an empty text. The store cannot forget a key, or a delayed message of
+    /// Frees a chunk by overwriting it with an empty text. A chunk is otherwise written only once,
+    /// so any overwritten chunk is free. The store cannot forget the key, or a delayed message of
     /// the first write would bring the chunk back. `NO_JOB` says that no request waits for the
     /// outcome.
     pub(super) fn free(&mut self, chunk: u64, host: &mut Host<'_, Self>) {
@@ -49,8 +54,8 @@ impl Files {
         outcome: &Outcome<NameReturn>,
         host: &mut Host<'_, Self>,
     ) {
-        // `Behind` is the response to a successful append, so a file has the chunk. After an
-        // unknown outcome, a file may have it too, and a later sweep decides.
+        // `Told(Behind(offset))` is the response to a successful append, so a file has the chunk.
+        // After an unknown outcome, a file may have it too, and a later sweep decides.
         let may_be_named = matches!(
             outcome,
             Outcome::Ok(NameReturn::Told(TreeReturn::Behind(_))) | Outcome::Unknown(_)
@@ -68,8 +73,11 @@ impl Files {
             self.sweep.0.beats_to_wait -= 1;
             return;
         }
+        // `jobs` has the node's tasks in progress. `waits` maps each open call to the store to the
+        // job that waits for it.
         let is_freeing = self.waits.values().any(|job| *job == NO_JOB);
-        if is_freeing || self.jobs.values().any(|job| *job == FileTask::CatchingUp) {
+        let is_catching_up = || self.jobs.values().any(|job| *job == FileTask::CatchingUp);
+        if is_freeing || is_catching_up() {
             return;
         }
 
@@ -107,6 +115,7 @@ impl Files {
         self.on_name_outcomes(outcomes, host);
     }
 
+    /// Returns the chunks of all files, according to this node's copy of the names.
     fn named_chunks(&self) -> BTreeSet<u64> {
         let chunks = self.names.held().values().flat_map(Namespace::all_chunks);
         chunks.map(|chunk| chunk.key).collect()
@@ -129,8 +138,9 @@ pub(super) fn disks_have_the_chunks_of_files(
         return Err(format!("a file has chunk {chunk:x}, which was freed"));
     }
 
-    // Only the first `keepers` nodes store pieces, or all if that setting is 0. Any other node
-    // cannot list the chunks that it wrote before a crash.
+    // A node finds its orphans by listing its own part of the store. With the setting `keepers`,
+    // only that many nodes have such a part; 0 means all. The other nodes cannot find the chunks
+    // that they wrote before a crash, so their orphans are tolerated.
     let keepers = u64::from(model.setup_of(NodeId(1)).setting(KEEPERS.name));
     let is_of_keeper = |chunk: &&u64| keepers == 0 || *chunk >> OWNER_SHIFT <= keepers;
     match stored.difference(&named).find(is_of_keeper) {

@@ -7,8 +7,10 @@
 //! since (the first committer wins). See Elnikety, Zwaenepoel and Pedone, "Database Replication
 //! Using Generalized Snapshot Isolation", 2005.
 //!
-//! After a crash, a node does not know how old its copy is. So it sends all transactions through
-//! the log, until its copy has applied the first of them.
+//! After a crash, a node's copy may be older than one that its clients have seen. So the node
+//! *distrusts* its copy: it sends all transactions through the log, until the copy has applied the
+//! first of them. To know that it has had clients, a node saves a record `Started` before its first
+//! call to the log, or before it first shows a commit to a reader.
 //!
 //! The store demonstrates what snapshot isolation allows (Berenson et al., "A Critique of ANSI SQL
 //! Isolation Levels", 1995), with short transactions on numbers and lists.
@@ -39,14 +41,14 @@
 //! A read-only transaction does not wait for other nodes, so it may miss a recent commit on another
 //! node. It never misses one that its own node has reported, or has shown to a reader.
 //!
-//! A transaction is aborted if its snapshot has been vacuumed. By default, that takes 100 to 200 later
-//! commits; see the setting `keep`.
+//! A transaction is aborted if its snapshot has been vacuumed. By default, that takes 100 to 200
+//! later commits; see the setting `keep`.
 //!
 //! # Requests
 //!
-//! `{"type": "txn", "txn": [["w", 1, 7], ["r", 2, null]]}` is a whole transaction, and commits at once.
-//! To choose the writes after the reads, send these bodies to one node instead. `run mvcc` sends every
-//! second transaction in this way, and a model does with the setting `stepwise`.
+//! `{"type": "txn", "txn": [["w", 1, 7], ["r", 2, null]]}` is a whole transaction, and commits at
+//! once. To choose the writes after the reads, send these bodies to one node instead. `run mvcc`
+//! sends every second transaction in this way, and a model does with the setting `stepwise`.
 //!
 //! | request | response |
 //! |---|---|
@@ -57,13 +59,14 @@
 //! | `{"type": "commit", "transaction": "1c0000002a"}` | empty, or the error 30 if another transaction has written one of its keys first |
 //! | `{"type": "rollback", "transaction": "1c0000002a"}` | empty |
 //!
-//! The error 30 always ends the transaction. An operation also gets it if it does not fit its key,
-//! such as an `append` to a number.
+//! The errors have Maelstrom's codes: 30 is a conflict, 11 a definite refusal, and 13 an unknown
+//! outcome. The error 30 always ends the transaction. An operation also gets it if it does not fit
+//! its key, such as an `append` to a number.
 //!
 //! An open transaction lives in its node's memory, so a restart rolls it back. It can have 1,024
-//! writes. A node keeps 1,024 open transactions, and then rolls back the oldest. A request with a name
-//! that is not open gets the error 11. Such a `commit` gets 13 instead, because an earlier `commit`
-//! may have succeeded. Only a read tells whether it did.
+//! writes. A node keeps 1,024 open transactions, and then rolls back the oldest. A request with a
+//! name that is not open gets the error 11. Such a `commit` gets 13 instead, because an earlier
+//! `commit` may have succeeded. Only a read tells whether it did.
 //!
 //! # After the faults
 //!
@@ -112,20 +115,27 @@ type MvccStore = Replicated<Versions>;
 /// One node: its copy of the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Mvcc {
+    /// The replicated log. `held()` returns this node's copy of the versions, whose `now()` is its
+    /// last commit.
     store: Subprotocol<MvccStore>,
-    /// Kept only so that hashes match the traces of earlier releases. Holds the last commit that
-    /// was reported to a client, and whether a later client has read an older snapshot.
+    /// Has no effect on any response. `run --trace` records a hash of the node after each step, and
+    /// the hashes from earlier releases include this field, so it must keep its values. It holds
+    /// the last commit that was reported to a client, and true if a later client has read an older
+    /// snapshot.
     former_watch: (u64, bool),
     is_vacuuming: bool,
     /// The remaining operations of each split transaction, and its results so far. Only the seeded
     /// bug `commits-in-two-records` splits transactions.
     halves: Vec<(RequestId, Vec<Operation>, Vec<OpResult>)>,
-    /// The transactions that span requests. `HashedIfSet` leaves a default value out of the node's
-    /// hash, so that traces of earlier releases still match.
+    /// The transactions that span requests. `HashedIfSet` is a plain wrapper, hence `.0`. It leaves
+    /// a default value out of the node's hash, so that the hashes from earlier releases still
+    /// match.
     open: HashedIfSet<OpenTransactions>,
     /// True if the node has written `Saved::Started` only because it has served a reader. After a
     /// restart, that record makes the node distrust its copy.
     has_noted_reader: HashedIfSet<bool>,
+    /// With the setting `stepwise`, the simulated clients that send whole transactions as several
+    /// requests.
     stepwise: HashedIfSet<StepwiseClients>,
 }
 
@@ -184,7 +194,8 @@ impl Mvcc {
     fn on_committed(&mut self, request: RequestId, seen: Vec<OpResult>, host: &mut Host<'_, Self>) {
         // This bug restores the behaviour of 0.5.0, whose hashes included `former_watch`.
         if host.setup().has_bug(FORGETS_COMMITS) {
-            self.former_watch.0 = self.store.held().now();
+            let (last_reported, _) = &mut self.former_watch;
+            *last_reported = self.store.held().now();
         }
 
         let half = self.halves.iter().position(|(half, ..)| *half == request);
@@ -201,22 +212,30 @@ impl Mvcc {
         self.submit(request, rest, host);
     }
 
-    /// Returns whether the copy has all commits that this node has ever reported.
+    /// Returns whether the node can trust its copy: that has all commits that the node has ever
+    /// reported or shown.
     fn has_own_commits(&self, host: &Host<'_, Self>) -> bool {
-        // After a restart, the copy is known to show the node's earlier calls only once a new call
-        // has been applied.
+        // This is true if the node found no record `Started` at its start, or if the copy has since
+        // applied a new call of this node.
         self.store.shows_earlier_calls(host.id()) || host.setup().has_bug(FORGETS_COMMITS)
     }
 
     /// Makes sure that the node distrusts its copy after a restart, even if it has never written.
     /// Otherwise a reader after the restart could see less than the current reader.
     fn note_reader(&mut self, host: &mut Host<'_, Self>) {
+        // The log itself saves `Started` at the node's first call.
         let is_noted = self.store.has_ever_called() || self.has_noted_reader.0;
         let has_commits = self.store.held().now() > 0;
         if has_commits && !is_noted && !host.setup().has_bug(FORGETS_READS) {
             self.has_noted_reader.0 = true;
             host.save(replicated::Saved::Started);
         }
+    }
+
+    /// Updates `former_watch` for a read of the snapshot after the commit `begun`.
+    fn update_former_watch(&mut self, begun: u64) {
+        let (last_reported, has_read_older) = &mut self.former_watch;
+        *has_read_older |= begun < *last_reported;
     }
 
     /// Sends a transaction that begins now to the log.
@@ -289,12 +308,12 @@ impl Protocol for Mvcc {
         // A read-only transaction bypasses the log, if the local copy is recent enough.
         if operations.iter().all(Operation::is_read) && self.has_own_commits(host) {
             self.note_reader(host);
-            let versions = self.store.held();
+            // `host.is` returns whether the seeded bug of this name is turned on.
             let behind = u64::from(host.is("reads-what-has-settled"));
-            let begun = versions.now().saturating_sub(behind);
-            self.former_watch.1 |= begun < self.former_watch.0;
+            let begun = self.store.held().now().saturating_sub(behind);
+            self.update_former_watch(begun);
             // The last argument of `run` is a seeded bug, and none applies here.
-            return match versions.run(&operations, begun, None) {
+            return match self.store.held().run(&operations, begun, None) {
                 Ok((seen, _)) => host.answer(request, Committed(seen)),
                 Err(why) => host.abort(request, why),
             };
@@ -324,6 +343,8 @@ impl Protocol for Mvcc {
     }
 
     fn on_timer(&mut self, timer: Self::Timer, host: &mut Host<'_, Self>) {
+        // `Again` is the log's timer for retries. The simulated stepwise clients use it too, for
+        // their pauses.
         if timer == replicated::Timer::Again {
             self.advance_stepwise(host);
         }
@@ -349,9 +370,12 @@ impl Protocol for Mvcc {
 
     const BUGS: &'static [Bug] = bugs::BUGS;
     const FIXES: &'static [Fix] = bugs::FIXES;
+    /// The properties need to know which node answered each transaction.
     const NOTES_WHO_ANSWERS: bool = true;
     const SPANS_REQUESTS: bool = true;
     const SETTINGS: &'static [Setting] = &[LOG, KEEP, COMPACT, QUEUE_LIMIT, BATCH_LIMIT, STEPWISE];
+    /// The code that no search reaches, for the report: the log delays its retries of large calls,
+    /// and all calls in a search are small.
     const UNSEARCHED: Option<&'static str> = Some("calls so large that their repetition must wait");
     const STORED_SETTINGS: &'static [Setting] = &[LOG];
 

@@ -1,11 +1,19 @@
-//! Transactions that span requests.
+//! Transactions of the multi-version store that span requests, so that a client can choose its
+//! writes after its reads. Each request is a `Step`:
 //!
-//! Such a transaction lives in the memory of one node: a snapshot, and the writes so far. Its
-//! commit is the same entry in the log as that of a transaction in one request.
+//! | step | effect |
+//! |---|---|
+//! | `Begin` | takes a snapshot of this node's copy of the store, and returns a name for the transaction |
+//! | `Run` | executes reads and writes on that snapshot, and remembers the writes |
+//! | `Commit` | sends the writes to the replicated log, in the same entry as for a transaction in one request |
+//! | `Rollback` | forgets the transaction |
 //!
-//! The node keeps these transactions in its field `open`, which is wrapped in `HashedIfSet`, hence
-//! `open.0`. The two limits below are those of a server. `queue_length` lowers them in models that
-//! ask for short queues.
+//! Until its commit, a transaction lives only in the memory of one node, in the field `open`. That
+//! field has a wrapper that only affects hashing, hence `open.0`. `store.held()` is the node's
+//! copy.
+//!
+//! Every successful step responds with `Committed`, although only `Commit` commits anything. That
+//! type is simply a list of results.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -18,7 +26,8 @@ use super::versions::{StoreCommand, TOO_OLD};
 use super::{Mvcc, Reply};
 
 /// The maximum number of open transactions on a node. Beyond it, the oldest is rolled back, because
-/// its client has probably left.
+/// its client has probably left. `queue_length` caps this limit and the next by the setting
+/// `queue-limit`, so that a small search can reach them.
 const OPEN_MAX: usize = 1024;
 
 /// The maximum number of writes in one transaction.
@@ -98,7 +107,8 @@ impl Mvcc {
         }
 
         // The client is about to read this copy, so reads after a restart must not show an older
-        // one.
+        // one. `note_reader` saves a record on disk that makes `has_own_commits` false after a
+        // restart, until the copy has caught up.
         self.note_reader(host);
         let all = &mut self.open.0.all;
         if all.len() == queue_length(OPEN_MAX, host.setup()) {
@@ -109,7 +119,8 @@ impl Mvcc {
             begun: self.store.held().now(),
             writes: Vec::new(),
         });
-        self.reply(request, Reply::Done(Step::begun(request.0)), host);
+        let response_with_name = Step::begun(request.0);
+        self.reply(request, Reply::Done(response_with_name), host);
     }
 
     /// Executes operations after the earlier writes. If that fails, the transaction is aborted.
@@ -127,6 +138,7 @@ impl Mvcc {
         open.writes.extend(writes);
 
         let writes_max = queue_length(WRITES_MAX, host.setup());
+        // A vacuum deletes old versions, and may have deleted those of this snapshot.
         let ran = if open.begun < versions.vacuumed() {
             Err(TOO_OLD.to_owned())
         } else if open.writes.len() > writes_max {

@@ -27,7 +27,9 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
             |_, before, after| {
                 // `held` returns the node's copy. `before` is `None` if the node has just started.
                 let (old, new) = (before.unwrap_or(after).store.held(), after.store.held());
-                match new.now() >= old.now() && new.vacuumed() >= old.vacuumed() {
+                let keeps_last_commit = new.now() >= old.now();
+                let keeps_oldest_readable = new.vacuumed() >= old.vacuumed();
+                match keeps_last_commit && keeps_oldest_readable {
                     true => Ok(()),
                     false => Err("a copy offers an older snapshot than before".to_owned()),
                 }
@@ -36,22 +38,26 @@ pub(super) fn properties() -> Vec<Property<Mvcc>> {
         Property::new(
             "Copies Catch Up",
             "a node that has missed commits can get them all once another transaction commits",
+            // From each reachable state in which `from` holds, some path without faults must lead
+            // to a state in which `to` holds.
             Check::Recoverable(Recovery {
                 from: |model, cluster| {
-                    let writes = usize::from(model.bounds().get(Limit::Operations));
-                    let mut writes = cluster.operations()[..writes].iter();
-                    let is_whole = cluster.running().count() == cluster.size();
-                    is_whole
+                    // The clients' operations are listed with the writes first, and then the reads.
+                    let write_count = usize::from(model.bounds().get(Limit::Operations));
+                    let mut writes = cluster.operations()[..write_count].iter();
+                    let are_all_running = cluster.running().count() == cluster.size();
+                    are_all_running
                         // Some write must still be unsent, so that another transaction can commit.
                         && writes.any(|write| write.attempts == 0)
                         && are_in_sync(model, cluster) == Some(false)
                 },
                 to: |model, cluster| are_in_sync(model, cluster) == Some(true),
                 goal: "where all nodes have the same copy",
-                // The path to the goal has the same budgets as the search. It restarts no stopped
-                // node (`repairs`), and it must exist.
+                // The path may use as many events as the search itself.
                 grant: |bounds| bounds,
+                // Stopped nodes are not restarted first.
                 repairs: false,
+                // `false` would demand that there is no such path.
                 exists: true,
             }),
         ),
@@ -97,12 +103,12 @@ fn reads_never_go_back(model: &Model<Mvcc>, cluster: &Cluster<Mvcc>) -> Judgemen
     }
 }
 
-/// Finds an append that a transaction misses, although `known` lists it for an earlier transaction
-/// that the same node has answered.
+/// Finds an append that a transaction misses, although an earlier transaction on the same node has
+/// revealed it. `appends_revealed_by` takes that earlier transaction and its results.
 fn find_missed_append(
     model: &Model<Mvcc>,
     cluster: &Cluster<Mvcc>,
-    known: impl Fn(&Transaction, &Committed) -> Vec<Append>,
+    appends_revealed_by: impl Fn(&Transaction, &Committed) -> Vec<Append>,
 ) -> Option<(NodeId, Append)> {
     let operations = cluster.operations();
     let with_result = |place: usize| model.call(place).zip(cluster.result(place));
@@ -112,13 +118,14 @@ fn find_missed_append(
             continue;
         };
 
-        // `before` is a bit set of the operations that ended before this one began.
+        // `before` is a `u32` with a bit for each operation that ended before this one began. It is
+        // empty in a history of more than 32 operations.
         let is_of_same_node = |earlier: &usize| {
             progress.before >> earlier & 1 == 1 && operations[*earlier].answered_by() == Some(node)
         };
         let places = 0..operations.len().min(u32::BITS as usize);
         let earlier = places.filter(is_of_same_node).filter_map(with_result);
-        let mut appends = earlier.flat_map(|(call, result)| known(&call, result));
+        let mut appends = earlier.flat_map(|(call, result)| appends_revealed_by(&call, result));
         if let Some(missed) = appends.find(|it| is_missed(*it, &reader, seen)) {
             return Some((node, missed));
         }

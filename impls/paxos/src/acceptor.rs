@@ -3,7 +3,10 @@
 //!
 //! P1a: a value is accepted unless a higher ballot was promised; lower ballots were refused before
 //! they get here. Promises and accepted values are durable before the acceptor reports them (PMS
-//! §2.5): otherwise, it could forget and break a promise.
+//! §2.5): otherwise, it could forget and break a promise. So they are sent with `Gate::Durable`,
+//! which holds a message back until the node's earlier writes are on disk.
+//!
+//! `config.breaks(Wrong::…)` is true only if that seeded bug is turned on.
 
 use std::collections::BTreeMap;
 
@@ -98,19 +101,24 @@ impl Paxos {
         from: NodeId,
         ballot: Ballot,
         (first, commands): (Slot, Vec<Command>),
-        decided: Slot,
+        leader_decided: Slot,
         step: &mut Step<'_>,
     ) {
         self.on_leader_contact(from, ballot, step);
         self.accept(ballot, first, &commands, step);
 
         let before = self.decided;
-        self.learn(ballot, decided, step);
+        self.learn(ballot, leader_decided, step);
         let end = first + commands.len() as u64;
-        if end <= decided + 1 && before < self.decided && self.decided < decided {
-            // All slots of this message were already decided, so it answers a fetch. The node has
-            // made progress, but is still behind: fetch more. The next reply is probably as many
-            // bytes long as this one, so allow it time before asking again.
+        // A lagging node asks the leader for missing decisions with a `Fetch`. The leader replies
+        // with an ordinary `Accept`, whose slots are all decided.
+        let is_reply_to_fetch = end <= leader_decided + 1;
+        let has_progressed = before < self.decided;
+        let is_still_behind = self.decided < leader_decided;
+        if is_reply_to_fetch && has_progressed && is_still_behind {
+            // Fetch more. A heartbeat repeats a fetch that seems lost, but a long reply takes a
+            // while on a slow link. So delay that by the size of this reply, which the next will
+            // resemble.
             self.expect_answer_like(commands.weight(), step.config);
             self.fetch_from(from, step);
         }

@@ -7,7 +7,10 @@
 //! A node that missed decisions fetches them from the leader, which proposes them again in its own
 //! ballot. So the node accepts them, and they are durable.
 //!
-//! PMS stands for Lamport's "Paxos Made Simple".
+//! If those slots are compacted, the node gets a snapshot instead, one chunk for each fetch.
+//!
+//! PMS stands for Lamport's "Paxos Made Simple". `config.breaks(Wrong::…)` is true only if that
+//! seeded bug is turned on.
 
 use super::{Ballot, Command, Config, Lease, Message, Paxos, Slot, Step, Wrong};
 use tribunal_machine::machine::{Gate, NodeId};
@@ -17,9 +20,10 @@ impl Paxos {
     /// Applies the slots up to `decided`, as far as their values are of the leader's ballot. A
     /// value of a lower ballot may differ from the decision.
     pub(super) fn learn(&mut self, ballot: Ballot, decided: Slot, step: &mut Step<'_>) {
+        let trusts_any_ballot = step.config.breaks(Wrong::SyncFromStaleAcceptedIndex);
         while self.decided < decided
             && let Some(accepted) = self.log.get(self.decided + 1)
-            && (accepted.ballot == ballot || step.config.breaks(Wrong::SyncFromStaleAcceptedIndex))
+            && (accepted.ballot == ballot || trusts_any_ballot)
         {
             self.apply_next(step.config);
         }
@@ -44,7 +48,8 @@ impl Paxos {
         // overwrite.
         self.compactor.before_call(&self.store, &call);
 
-        // The ticket lets the session recognise a retry, and repeat its response.
+        // A call's *ticket* has its client's session and a serial number. By that, the store
+        // recognises a retry, and only repeats the response. This seeded bug removes the ticket.
         if config.breaks(Wrong::RetryAppliedTwice) {
             call = call.without_ticket();
         }
@@ -76,7 +81,8 @@ impl Paxos {
             .send(from, Message::Following { ballot, lease });
     }
 
-    /// Asks `node` for the decisions that this node lacks.
+    /// Asks `node` for the decisions that this node lacks. If a snapshot is on its way, the fetch
+    /// also says how much of it has arrived.
     pub(super) fn fetch_from(&self, node: NodeId, step: &mut Step<'_>) {
         let (next, arrived) = (self.decided + 1, self.arrived());
         let fetch = Message::Fetch { next, arrived };
@@ -85,7 +91,8 @@ impl Paxos {
     }
 
     /// Sends a lagging node the decisions from slot `next` on, or a chunk of a snapshot if those
-    /// slots are compacted.
+    /// slots are compacted. If the node has received a part of a snapshot, `arrived` has that
+    /// snapshot's last slot, and the number of its parts so far.
     pub(super) fn on_fetch(
         &mut self,
         from: NodeId,
@@ -93,7 +100,8 @@ impl Paxos {
         arrived: Option<(Slot, u64)>,
         step: &mut Step<'_>,
     ) {
-        // Release the snapshot that was kept for this node, once the node is past its end.
+        // `lent` keeps a snapshot for each node that is fetching one, even if this node compacts
+        // again. Release it once the node is past its last slot, `head`.
         self.lent
             .retain(|node, lent| *node != from || lent.head >= next);
 
@@ -103,6 +111,8 @@ impl Paxos {
             let commands = self.batch(next, self.decided, step.config);
             if !commands.is_empty() {
                 let accept = self.accept_message(next, commands);
+                // These values are decided, so they are durable on a quorum. The reply need not
+                // wait for this node's disk.
                 step.outputs.send_gated(from, accept, Gate::Now);
             }
         }

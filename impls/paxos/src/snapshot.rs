@@ -1,18 +1,23 @@
-//! Snapshots and log compaction.
+//! Snapshots and log compaction for Multi-Paxos.
 //!
-//! A node replaces applied slots with a snapshot of the object, as a single durable fact. A node
-//! that needs deleted slots fetches the snapshot chunk by chunk. It requests each chunk itself, so
-//! that no other node has to track its progress.
+//! A node replaces applied slots with a snapshot of its store. The snapshot's *head* is the last
+//! slot that it covers, and the log's *base* is the last deleted slot. One record on disk changes
+//! both, so a crash cannot separate them. A snapshot contains only decided slots, so it never
+//! undoes anything.
 //!
-//! A snapshot contains only decided slots, so it never undoes anything.
+//! A node that needs deleted slots fetches the snapshot chunk by chunk. It requests each chunk
+//! itself, so that no other node has to track its progress.
 //!
-//! The snapshot of a large store takes many steps ([`compaction`]), and its transfer many messages.
-//! Meanwhile, the sender keeps the slots that follow the snapshot: otherwise, the receiver would
-//! need the next snapshot, and never reach the log. On disk, such a snapshot is recorded as a
-//! *recipe*, which refers to the log instead of containing the data.
+//! A store is *large* if its snapshot needs several messages. Taking that snapshot then takes many
+//! steps too ([`compaction`]), and two things differ:
 //!
-//! Most seeded bugs are in `config.bug`. Later ones are flags in the upper bits of `compact_keep`,
-//! which `has_bug` tests and `unmarked` removes.
+//! - The sender keeps the slots that follow a snapshot in transfer. Otherwise, the receiver would
+//!   need the next snapshot, and never reach the log.
+//! - The record on disk is only a *recipe*. It refers to the log, whose calls are replayed on the
+//!   previous snapshot to build the data.
+//!
+//! `config.breaks` and `config.has_bug` are true only if that seeded bug is turned on. The second
+//! tests flags in the upper bits of `compact_keep`, which `unmarked` removes.
 
 use std::sync::Arc;
 
@@ -46,18 +51,19 @@ impl Paxos {
 
     /// Compacts the log if it has at least `compact_after` decided slots.
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
-        let Some(most) = step.config.compact_after else {
+        let Some(compact_after) = step.config.compact_after else {
             return;
         };
         if self.compacts_gradually(step.config) {
-            self.compact_gradually(most, step);
-        } else if self.decided - self.log.base() >= most {
+            self.compact_gradually(compact_after, step);
+        } else if self.decided - self.log.base() >= compact_after {
             self.compact(unmarked(step.config.compact_keep), step);
         }
     }
 
-    /// Returns whether snapshots are taken over many steps. With a seeded bug they never are,
-    /// because a recipe would not repeat the bug's mistakes.
+    /// Returns whether snapshots are taken over many steps. With a seeded bug they never are. A
+    /// recipe replays the log correctly, so the snapshot on disk would differ from a store that the
+    /// bug has corrupted.
     fn compacts_gradually(&self, config: &Config) -> bool {
         let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
         is_correct && compaction::is_large_within(&self.store, config.limits())
@@ -65,8 +71,8 @@ impl Paxos {
 
     /// Begins a snapshot once the log outweighs the previous snapshot, and copies a little of the
     /// store in each call.
-    fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
-        let due = least.max(compaction::weight_in_entries(&self.snapshot));
+    fn compact_gradually(&mut self, compact_after: u64, step: &mut Step<'_>) {
+        let due = compact_after.max(compaction::weight_in_entries(&self.snapshot));
         if self.decided - self.snapshot.head >= due && !self.compactor.is_busy() {
             self.compactor.begin(self.decided, &self.store);
         }
@@ -80,15 +86,18 @@ impl Paxos {
         let (config, head) = (step.config, snapshot.head);
         let kept_max = KEPT_PER_SNAPSHOT * compaction::weight_in_entries(&snapshot);
         let earliest = head.saturating_sub(kept_max).max(self.log.base());
-        self.fetching.0.retain(|_, after| *after >= earliest);
+        // `fetching` has, for each fetching node, the slot after which it needs the log.
+        let needs_log_after = &mut self.fetching.0;
+        needs_log_after.retain(|_, after| *after >= earliest);
 
         let usual = head.saturating_sub(unmarked(config.compact_keep));
-        let base = self.fetching.0.values().copied().fold(usual, Slot::min);
+        let base = needs_log_after.values().copied().fold(usual, Slot::min);
         let base = base.max(self.log.base());
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot);
 
-        // Persist only a recipe. `Machine::apply` builds the data from the log.
+        // Persist only a recipe. To replay the log, it needs the store's parameters: the number of
+        // client sessions that are open from the start, and their maximum.
         let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
         step.records.push(Record::Snapshot { snapshot, base });
     }
@@ -114,7 +123,7 @@ impl Paxos {
         self.set_snapshot(snapshot, base, step);
     }
 
-    /// Changes the snapshot and the beginning of the log as a single fact.
+    /// Replaces the snapshot, and deletes the slots up to `base`, in a single record.
     fn set_snapshot(&mut self, snapshot: Snapshot, base: Slot, step: &mut Step<'_>) {
         self.compactor.cancel();
         self.log.begin_behind(base);
@@ -122,7 +131,9 @@ impl Paxos {
         step.records.push(Record::Snapshot { snapshot, base });
     }
 
-    /// Sends the chunk after the parts that have `arrived`, or the first of the latest snapshot.
+    /// Sends the next chunk of a snapshot. `arrived` has the head of the snapshot that the receiver
+    /// is collecting, and the number of its parts so far. A part is a key or a client session. If
+    /// that snapshot is no longer kept, the transfer begins again with the latest.
     pub(super) fn send_chunk(
         &mut self,
         to: NodeId,
@@ -156,6 +167,7 @@ impl Paxos {
         if chunk.head <= self.decided && !step.config.breaks(Wrong::OldSnapshotInstalled) {
             return;
         }
+        // A leader needs no snapshot: it fetched any that it lacked before it began to lead.
         if self.leads() || self.is_competing_transfer(from, &chunk) {
             return;
         }
@@ -163,8 +175,8 @@ impl Paxos {
         let before = self.arrived();
         // The next chunk is probably as long as this one, so allow it time before asking again.
         self.expect_answer_like(chunk.parts.weight(), step.config);
-        // `false`: never join the parts of two different snapshots.
-        if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, false) {
+        let may_mix_snapshots = false;
+        if let Some(snapshot) = Arriving::gather(&mut self.arriving, chunk, may_mix_snapshots) {
             self.install(snapshot, step);
             self.fetch_from(from, step);
             self.lead_if_promised(step);
@@ -180,7 +192,10 @@ impl Paxos {
     fn is_competing_transfer(&self, from: NodeId, chunk: &Chunk) -> bool {
         let source = match &self.role {
             // A candidate fetches from the acceptor that has reported the latest snapshot.
-            Role::Preparing(preparing) => Some(preparing.compacted.1),
+            Role::Preparing(preparing) => {
+                let (_, holder) = preparing.compacted;
+                Some(holder)
+            }
             _ => self.leader,
         };
         let is_other_snapshot = self.arrived().is_some_and(|(head, _)| head != chunk.head);

@@ -1,5 +1,10 @@
-//! Requests of clients. Only a leader accepts them. Other nodes name the leader, or report that the
-//! request will never take effect.
+//! A Raft node's handling of requests from clients and operators, and the execution of committed
+//! commands.
+//!
+//! Every node compacts its own log on request. All other requests need the leader. A node that does
+//! not lead names the leader, or reports that the request will never take effect.
+//!
+//! `config.breaks(Wrong::…)` is true only if that seeded bug is turned on.
 
 use super::roster::Addition;
 use super::{Command, Config, Raft, Request, Role, Step, Wrong};
@@ -8,13 +13,19 @@ use tribunal_machine::object::Answer;
 
 impl Raft {
     pub(super) fn on_request(&mut self, id: RequestId, request: Request, step: &mut Step<'_>) {
-        // The order of the arms matters: every node compacts, only a leader accepts the rest, and a
+        // The order of the arms matters: an arm with `_` refuses all the requests below it. So a
         // leader that is transferring its leadership still serves reads.
         match request {
-            // Keep no entries, and add no further parts to the snapshot.
-            Request::Compact => self.on_compact(id, 0, Vec::new(), step),
-            // A protocol that embeds Raft for its own object supplies that object's state as
-            // `parts`.
+            // An operator's request deletes all committed entries. The snapshot has only Raft's own
+            // store of numbers.
+            Request::Compact => {
+                let (keep, other_parts) = (0, Vec::new());
+                self.on_compact(id, keep, other_parts, step);
+            }
+            // Another protocol can use Raft to replicate an object of its own. Raft cannot see that
+            // object, so the protocol itself asks for each routine compaction, and supplies the
+            // object's state in small pieces, the `parts`. As in the routine compaction of a large
+            // store, the log keeps the entries that slow followers still need.
             Request::CompactInto { parts, keep } => {
                 let keep = keep.max(self.needed_by_followers(self.commit, &parts, step.config));
                 self.on_compact(id, keep, parts, step);
@@ -30,7 +41,9 @@ impl Raft {
             _ if self.is_transferring() => {
                 step.answer(id, Outcome::Never("leadership is being transferred".into()));
             }
-            // A request to add a node with its address arrives as a call.
+            // A call is normally a command for the store. But `Reconfigure` has no room for the
+            // address of a new node, and the public enum cannot get another variant. So a request
+            // to add a node with its address is encoded as a call too.
             Request::Call(call) => match Addition::of(&call) {
                 Some(addition) => self.on_addition(id, addition, step),
                 None => self.propose(Command::Call(call), Some(id), step),
@@ -40,6 +53,7 @@ impl Raft {
         }
     }
 
+    /// The number of requests that this leader has accepted, and not yet answered.
     fn open_requests(&self) -> usize {
         match &self.role {
             Role::Leader(leadership) => leadership.pending.len() + leadership.reads.len(),
@@ -60,13 +74,14 @@ impl Raft {
         let Command::Call(call) = command else {
             return Answer::Done;
         };
-        // If a snapshot is being copied step by step, save the old value that this call may
-        // overwrite.
+        // A large store is copied into a snapshot over many steps. If such a copy is under way,
+        // save the old value that this call may overwrite.
         self.compactor.before_call(&self.store, call);
 
-        // A call's *ticket* has its session and serial number. It lets the session recognise a
-        // retry, and repeat its response (§8).
+        // A call's *ticket* has the client's session and a serial number. By the ticket, the store
+        // recognises a retry, and repeats its response (§8 of the Raft paper).
         if config.breaks(Wrong::RetryAppliedTwice) {
+            // Without the ticket, a retry looks like a new command.
             let call = call.without_ticket();
             return self.store.call(&call, index, config.sessions_max);
         }

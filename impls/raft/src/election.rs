@@ -1,10 +1,22 @@
-//! Leader election.
+//! Raft's leader election. §n cites the Raft paper (Ongaro & Ousterhout 2014), and "diss." Ongaro's
+//! dissertation.
+//!
+//! 1. The election timer of a node expires.
+//! 2. With `config.pre_vote`, the node asks the voters whether they would vote for it. That costs a
+//!    round trip. Without it, a node that returns from a partition deposes a healthy leader
+//!    (diss. §9.6).
+//! 3. If a majority would, the node raises its term, and asks for real votes (`campaign`).
+//! 4. With the votes of a majority, it becomes leader.
 //!
 //! Invariant: a term has at most one leader. A node makes its vote durable before it sends it, and
-//! a candidate counts its own vote only once it is durable (§5.2).
+//! a candidate counts its own vote only once it is durable (§5.2). A *persist* is a write to disk,
+//! and `step.outputs.send` holds a message back until all earlier persists are durable.
 //!
-//! A pre-vote costs a round trip. Without it, a node that returns from a partition deposes a
-//! healthy leader (diss. §9.6).
+//! The voters are those of the latest membership in the node's log, committed or not, which
+//! `in_force` returns.
+//!
+//! `config.breaks(…)` and `config.has_bug(…)` are true only if that seeded bug is turned on. To
+//! read the correct protocol, take them as false.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +44,7 @@ impl Raft {
             return self.campaign(step);
         }
 
-        // A pre-vote changes neither the term nor the vote (diss. §9.6).
+        // A correct pre-vote changes neither the term nor the vote (diss. §9.6).
         self.role = Role::PreCandidate(BTreeSet::new());
         if step.config.breaks(Wrong::PrevoteClearsVote) {
             self.vote = None;
@@ -45,17 +57,20 @@ impl Raft {
         self.ask_voters(&request, step);
     }
 
-    /// Returns whether this node may become leader. A node whose removal is not committed yet still
-    /// may, because it can be needed to commit the removal (diss. §4.2.2).
+    /// Returns whether this node may start an election. Every voter may. So may a node whose
+    /// removal is not known to be committed, because it can be needed to commit the removal (diss.
+    /// §4.2.2).
     pub(super) fn may_campaign(&self, config: &Config) -> bool {
-        // The membership before the latest change, as long as that change is not known to be
-        // committed.
-        let mut outgoing = self.outgoing_membership();
+        // The membership before the latest change. Once that change is known to be committed, this
+        // is the latest membership.
+        let mut before_change = self.outgoing_membership();
         if config.has_bug(NEVER_STANDS) {
-            outgoing = self.committed_membership();
+            // The bug takes the membership at the commit index. A restart sets that index back, so
+            // this membership can be several changes old.
+            before_change = self.committed_membership();
         }
         self.is_voter(config)
-            || outgoing.voters.contains(&config.id)
+            || before_change.voters.contains(&config.id)
             || config.breaks(Wrong::RemovedServerKeepsStanding)
     }
 
@@ -91,7 +106,8 @@ impl Raft {
         step.outputs.set_timer(Timer::Election, Span::Election);
     }
 
-    /// Answers whether this node would vote for the sender. Changes nothing (diss. §9.6).
+    /// Answers whether this node would vote for the sender in the term `asked`. The sender's log
+    /// ends at `last`. Changes nothing (diss. §9.6).
     pub(super) fn on_pre_vote(
         &mut self,
         from: NodeId,
@@ -103,7 +119,7 @@ impl Raft {
         let granted =
             asked > self.term && self.leader.is_none() && last >= self.log_end(step.config);
 
-        // A refusal is useful only if the sender's term is behind.
+        // Send a refusal only if the sender's term is behind, so that it learns the current term.
         if granted || asked <= self.term {
             let reply = Message::PreVoteReply {
                 term: self.term,
@@ -114,6 +130,7 @@ impl Raft {
         }
     }
 
+    /// Handles the reply to a pre-vote for the term `asked`. `term` is the sender's own term.
     pub(super) fn on_pre_vote_reply(
         &mut self,
         from: NodeId,
@@ -122,12 +139,13 @@ impl Raft {
         granted: bool,
         step: &mut Step<'_>,
     ) {
-        // A node that ignored a later term would ask for the same term forever.
+        // Adopt a later term. Otherwise, this node would ask for the same term forever.
         if term > self.term && !step.config.breaks(Wrong::PrevoteRefusalNotHeeded) {
             return self.follow(term, step);
         }
 
-        // The reply promises nothing, so it never counts as a vote (diss. §9.6).
+        // This seeded bug counts a late reply as a real vote. That is wrong, because the reply to a
+        // pre-vote promises nothing (diss. §9.6).
         if step.config.breaks(Wrong::PrevoteReplyCountedAsVote) && granted && asked == self.term {
             return self.count_vote(from, step);
         }
@@ -154,8 +172,8 @@ impl Raft {
         }
 
         // A node has one vote in each term, and may repeat it (§5.2).
-        let is_free = self.vote.is_none() || self.vote == Some(from);
-        let granted = term == self.term && is_free && self.is_up_to_date(last, step.config);
+        let may_vote = self.vote.is_none() || self.vote == Some(from);
+        let granted = term == self.term && may_vote && self.is_up_to_date(last, step.config);
         // A repeated vote needs no new persist, and does not restart the timer.
         if granted && self.vote.is_none() {
             self.vote = Some(from);
@@ -165,7 +183,8 @@ impl Raft {
 
         // A refusal in the same term would change nothing at the candidate.
         if granted || term < self.term {
-            // A node that forgot its vote in a crash could vote twice.
+            // The reply waits until the vote is durable. Otherwise, the node could forget its vote
+            // in a crash, and vote twice.
             let gate = Gate::durable_unless(step.config.breaks(Wrong::VoteReplyBeforePersist));
             let reply = Message::VoteReply {
                 term: self.term,
@@ -198,7 +217,8 @@ impl Raft {
             return self.follow(term, step);
         }
 
-        // A voter of an earlier term may have voted for another node in this one (§5.2).
+        // Only a vote of this term counts. A node that voted for this one in an earlier term may
+        // have voted for another node since (§5.2).
         let counts = term == self.term || step.config.breaks(Wrong::StaleVoteReplyCounted);
         if granted && counts {
             self.count_vote(from, step);
@@ -219,6 +239,7 @@ impl Raft {
             return;
         };
 
+        // `outstanding` has the persists that are not durable yet.
         let is_own_vote_durable = !self.outstanding.iter().any(|persist| persist.vote);
         let own_vote = is_own_vote_durable.then_some(step.config.id);
         let votes = grants.iter().copied().chain(own_vote);
@@ -251,7 +272,7 @@ impl Raft {
         let Role::Leader(leadership) = &mut self.role else {
             return;
         };
-        // `call` returns the followers that have replied, and starts a new period.
+        // Take the followers that have replied since the last timeout, and clear that record.
         let heard = leadership.roll.call();
         if !self.is_majority_with(heard, step.config) {
             return self.follow(self.term, step);

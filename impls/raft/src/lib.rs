@@ -10,7 +10,8 @@
 //! of numbers in memory.
 //!
 //! A *step* handles one input. Every step requests at most one *persist* (a write to disk), before
-//! all other outputs. So a decision is either durable as a whole, or not at all.
+//! all other outputs. So a decision is either durable as a whole, or not at all. The *host* is the
+//! model checker, simulator or server that runs the state machine.
 //!
 //! ```text
 //!              timeout             majority would       majority
@@ -46,29 +47,40 @@
 //!
 //! The model differs from a server in these ways. The names in code font are settings, for `--set`.
 //!
-//! - Clients use one key, and their sessions never run out. With `limit`, every threshold of size or
-//!   number is tiny, and further clients write other keys and open sessions.
-//! - Servers have `pre-vote` and `check-quorum` on, and so do the generated searches. Most predefined
-//!   searches leave them off, because each multiplies the number of states.
-//! - A real leader refuses a membership change that needs a silent node. The model does so only with
-//!   `count-silence`.
-//! - A node of `spares` knows no members, like one with `--join`. It is added with one of two addresses,
-//!   but the model's network reaches it at both.
+//! - Clients use one key, and the store never evicts their sessions.
+//! - A search never fills a server's queues and messages, or builds a large store. `limit=1` lowers
+//!   all such thresholds to one item, so that their code is checked too. Extra clients then write
+//!   other keys and open sessions.
+//! - Servers have `pre-vote` and `check-quorum` on. Most predefined searches leave them off,
+//!   because each multiplies the number of states. The further searches that a default check
+//!   generates have both on.
+//! - A real leader refuses a membership change if the new majority needs a node that has stopped
+//!   replying. The model does so only with `count-silence`.
+//! - With `spares`, the last nodes start outside the cluster and know no members, like a server
+//!   with `--join`. An operator can add such a node with its address, or with a mistyped one. That
+//!   tests which address the members record. The model's network reaches the node in both cases.
 //!
-//! The properties that end in *Are True* compare a node's beliefs with the disks of the other
-//! nodes. A false belief would end a search before a seeded bug does its harm. So with most seeded
-//! bugs, these properties are checked only with `--property`. With a safety bug, the same holds for
-//! liveness.
+//! ## With a seeded bug
+//!
+//! A search ends at its first violation. With a seeded bug, that should be the harm that the bug is
+//! known for, such as a lost write. Two groups of properties could fail earlier, so they are then
+//! checked only if `--property` names them:
+//!
+//! - With most seeded bugs, the properties whose names end in *Are True*. They compare what a node
+//!   believes about other nodes with their disks.
+//! - With a bug that breaks safety, the liveness properties.
 //!
 //! All properties stay on with the bugs `refusal-confirms-read-round`,
 //! `restarted-leaver-never-stands` and `learner-ahead-of-voters`: a stale read and two deadlocks
-//! that this Raft had up to 0.4.0. Only generated searches and simulations find these three.
+//! that this Raft had up to 0.4.0. No predefined search finds these three, but generated searches
+//! and simulations do.
 //!
 //! # After the faults
 //!
-//! At the end of a simulation, *Nothing Is Left Behind* requires that every healed member has
-//! caught up with the leader. With `check-quorum`, no node that is cut off may still lead. The
-//! search `left-behind` checks this from every state, with all nodes healed.
+//! A simulation is one random execution of the model. At its end, *Nothing Is Left Behind* requires
+//! that every healed member has caught up with the leader. With `check-quorum`, no node that is cut
+//! off may still lead. The search `left-behind` checks this from every state, with all nodes
+//! healed.
 
 mod bugs;
 mod clients;
@@ -129,13 +141,17 @@ pub struct Config {
     pub check_quorum: bool,
     /// The maximum number of entries in an append. Large entries fill an append sooner.
     pub batch_max: usize,
-    /// The maximum number of parts of a snapshot in a message.
+    /// The maximum number of parts of a snapshot in a message. A *part* is one key with its value,
+    /// or one client session.
     pub chunk_max: usize,
     /// The number of committed entries after which a node compacts its log, if ever. With a large
-    /// store, the node also waits until the entries outweigh the previous snapshot.
+    /// store, the node also waits until the entries are as large as the previous snapshot.
     pub compact_after: Option<u64>,
     /// The number of committed entries that a compaction keeps, for followers that are slightly
     /// behind.
+    ///
+    /// This public struct cannot get new fields without breaking users' programs. So the upper bits
+    /// of this number can also carry the newer seeded bugs, and the thresholds that a model lowers.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
@@ -168,14 +184,14 @@ impl Config {
         self.bug == Some(rule)
     }
 
-    /// Returns whether `bug` is turned on. A `LaterBug` is a seeded bug that was added after
-    /// `Config` and `Wrong` were released. A new field or variant would break users' programs, so
-    /// it is a flag in the unused upper bits of `compact_keep`.
+    /// Returns whether `bug` is turned on. A `LaterBug` was added after the public enum `Wrong` was
+    /// released, so it is a bit of `compact_keep` instead of a variant.
     fn has_bug(&self, bug: LaterBug) -> bool {
         bug.is_in(self.compact_keep)
     }
 
-    /// Returns the thresholds of size and number, which are also encoded in `compact_keep`.
+    /// Returns the thresholds for full queues, long messages and large stores. They are those of a
+    /// server, unless a model has put lower ones into `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -237,8 +253,8 @@ pub enum Record {
     /// A snapshot replaces the previous one. The log begins after `base`, which is the last entry
     /// of the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot. The snapshot of a large store only refers to the log, and
-        /// [`Machine::apply`] fills in the data.
+        /// The snapshot. For a large store, this is only a *recipe* without the data, and
+        /// [`Machine::apply`] computes the data from the previous snapshot and the log.
         snapshot: Snapshot,
         /// The last entry that is deleted.
         base: Position,
@@ -265,21 +281,22 @@ pub struct Raft {
     vote: Option<NodeId>,
     log: Log,
     snapshot: Arc<Snapshot>,
+    /// Copies a large store into a new snapshot, a few keys in each step.
     compactor: Compactor<Head>,
     memberships: Memberships,
     /// The latest *roster* in the log, once a node has been added with its address. A membership
     /// only names nodes. A roster has the addresses of added nodes, and the cluster's first
     /// members.
     ///
-    /// `HashedIfSet` leaves a default value out of the node's hash, so that traces of earlier
-    /// releases still match.
+    /// `HashedIfSet` leaves a default value out of the node's hash. A server can record its steps,
+    /// with these hashes, in a trace. The traces of releases without this field must still match.
     roster: HashedIfSet<Option<Arc<Roster>>>,
     /// The snapshot that this node is receiving from a leader.
     arriving: Option<Arriving>,
     /// The persists that are not yet durable, oldest first.
     outstanding: Vec<PendingPersist>,
-    /// Used only by a seeded bug: the durable end of the log before a truncation, until the log
-    /// grows past it. Otherwise 0.
+    /// Used only by the seeded bug `AckAboveDurableIndex`: the durable end of the log before a
+    /// truncation, until the log grows past it. Otherwise 0.
     stale_durable: u64,
     /// All entries up to this index are committed, and applied to `store`.
     commit: u64,
@@ -313,11 +330,11 @@ struct Leadership {
     followers: Map<NodeId, PeerProgress>,
     /// The client requests that wait for their entries to be committed, by log index.
     pending: Map<u64, RequestId>,
-    /// The latest round of heartbeats that checks whether this node still leads. Reads wait for
-    /// such a round.
+    /// The number of the latest round of heartbeats that checks whether this node still leads. A
+    /// read waits until a majority has answered a round that began after the read arrived.
     round: u64,
     reads: Vec<WaitingRead>,
-    /// The roll call: the followers that have replied since the last expiry of [`Timer::Quorum`].
+    /// The followers that have replied since the last expiry of [`Timer::Quorum`].
     roll: ActivityTracker,
     transfer: Option<Transfer>,
 }
@@ -426,7 +443,8 @@ impl Raft {
         }
     }
 
-    /// Enters a later term, with or without a vote, as a single fact (§5.2).
+    /// Enters a later term, with or without a vote. One record holds both, so a crash cannot
+    /// separate them (§5.2).
     fn raise_term(&mut self, term: u64, vote: Option<NodeId>, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::VoteClearedBeforeTermWritten) {
             self.clear_vote_in_separate_persist(step);
@@ -503,7 +521,9 @@ impl Leadership {
 /// The outputs of a step, before they are passed to the host.
 struct Step<'a> {
     config: &'a Config,
+    /// True if the step has changed the term or the vote. `Raft::finish` then adds their record.
     vote_changed: bool,
+    /// The records for the next persist.
     records: Vec<Record>,
     /// The first index of the log that `records` change.
     log_from: Option<u64>,
@@ -575,8 +595,8 @@ impl Machine for Raft {
             Record::TruncateFrom(index) => durable.log.truncate_from(*index),
             Record::Append(entries) => durable.log.extend(entries),
             Record::Snapshot { snapshot, base } => {
-                // The snapshot may be a recipe, which only refers to the log. Build its data from
-                // the previous snapshot and the calls since, before those entries are deleted.
+                // If the snapshot is a recipe, compute its data: apply the commands in the log to
+                // the previous snapshot. This must happen before those entries are deleted.
                 let (previous, last) = (&durable.snapshot, snapshot.head.last.index);
                 let calls = durable.log.calls_between(previous.head.last.index, last);
                 let mut resolved = compaction::resolve(snapshot, previous, calls);
@@ -586,6 +606,7 @@ impl Machine for Raft {
                 }
 
                 durable.snapshot = resolved;
+                // Delete the entries up to `base`.
                 durable.log.begin_behind(*base);
             }
         }
@@ -647,10 +668,13 @@ impl Machine for Raft {
         roster::latest_roster(&durable.snapshot, &durable.log)
     }
 
-    /// Returns the precautions for a node that may have lost its data folder, and with it its votes
-    /// and entries. Its peers refuse such a node, which is not enough if it is the only voter.
+    /// Tells the host how to treat a node that starts with an empty data folder. The node may have
+    /// lost its votes and entries. Its peers notice such a loss and refuse the node, so it cannot
+    /// reach a majority. But a sole voter needs no peer, and would answer from its empty store. So
+    /// its host refuses clients until a peer, if it has any, has accepted the node.
     fn folder_guard(config: &Config) -> FolderGuard {
-        FolderGuard::for_node(config.voters.iter().eq([&config.id]))
+        let is_sole_voter = config.voters.iter().eq([&config.id]);
+        FolderGuard::for_node(is_sole_voter)
     }
 
     fn view(&self, _config: &Config) -> View {

@@ -1,9 +1,20 @@
-//! Log replication and commitment.
+//! Raft's log replication and commitment. §n cites the Raft paper (Ongaro & Ousterhout 2014), and
+//! "diss." Ongaro's dissertation.
+//!
+//! 1. The leader appends an entry to its log (`propose`), and sends it on (`send_missing`).
+//! 2. A follower checks and stores the entries (`on_append`), and replies once they are durable.
+//! 3. The leader notes the reply (`on_append_reply`), and commits the entries that a majority has
+//!    (`advance_commit`).
 //!
 //! The leader replicates while it writes: its appends do not wait for its own disk, but it counts
-//! itself only for durable entries (diss. §10.2.1). Each follower has at most one append with
-//! entries in flight. The next append carries all entries that have arrived since, up to a limit. A
-//! heartbeat reveals lost messages (`flow.rs`).
+//! itself only for durable entries (diss. §10.2.1). A *persist* is a write to disk. A message with
+//! `Gate::Durable` waits for all earlier persists, and one with `Gate::Now` does not.
+//!
+//! Each follower has at most one append with entries in flight. The next append carries all entries
+//! that have arrived since, up to a limit. A heartbeat reveals lost messages (`flow.rs`).
+//!
+//! `config.breaks(…)` and `config.has_bug(…)` are true only if that seeded bug is turned on. To
+//! read the correct protocol, take them as false.
 
 use super::bugs::{LEARNER_AHEAD, ORDERS_BLINDLY};
 use super::flow::End;
@@ -52,7 +63,8 @@ impl Raft {
             self.send_missing(peer, step);
         }
 
-        // Nothing can be committed before a disk or a follower has answered.
+        // This seeded bug counts the leader's own copy at once. A correct leader has nothing new to
+        // commit before its disk or a follower has answered.
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             self.advance_commit(step);
         }
@@ -68,17 +80,21 @@ impl Raft {
     /// Sends a follower its missing entries, unless some are in flight. Sends a chunk of a snapshot
     /// instead if the entries are compacted (§7).
     pub(super) fn send_missing(&mut self, to: NodeId, step: &mut Step<'_>) {
-        // A learner gets no entries until the leader has committed one of its own term. Some voter
-        // may hold an earlier leader's entry that promotes the learner, and so need the learner's
-        // vote. If only the learner had an entry of this term, it would refuse that vote, because
-        // its log is newer. But it would never stand itself, because its log says that it is no
-        // voter.
+        // A learner gets no entries until the leader has committed one of its own term. Otherwise,
+        // this could happen:
+        //
+        // 1. An earlier leader has promoted the learner n4, but only n2 has that entry. So n2
+        //    counts n4 as a voter, and may need its vote.
+        // 2. This leader sends an entry of its own term only to n4, and stops.
+        // 3. n4 refuses to vote for n2, because its own log is newer. But n4 never stands itself,
+        //    because its log says that it is a learner. No leader is elected.
         let is_too_early =
             self.membership().learners.contains(&to) && !self.has_committed_own_term();
         if is_too_early && !step.config.has_bug(LEARNER_AHEAD) {
             return;
         }
 
+        // The *base* of a log is the last entry that a compaction has deleted.
         let (base, last_index) = (self.log.base().index, self.log.last_index());
         let Role::Leader(leadership) = &mut self.role else {
             return;
@@ -94,6 +110,7 @@ impl Raft {
         if progress.next > base {
             let entries = config.one_append(self.log.slice(progress.next, config.batch_max));
             let last = progress.next - 1 + entries.len() as u64;
+            // Remember where the message ends, and its size in bytes (`weight`).
             progress.note_sent(End::Entry(last), entries.weight(), config);
             return self.send_append(to, config.batch_max, step);
         }
@@ -105,16 +122,19 @@ impl Raft {
         self.send_chunk(to, chunk, step);
     }
 
-    /// Sends an append of at most `count` entries, or a heartbeat without any. The message always
-    /// carries the leader's full commit index, even if `previous` comes before entries that were
-    /// not sent yet (§5.2).
+    /// Sends an append of at most `count` entries. With a `count` of 0, that is a heartbeat (§5.2).
+    ///
+    /// The message carries the leader's commit index, even if that lies beyond the entries that the
+    /// follower has. That is safe, because a follower commits only as far as the append has
+    /// matched.
     pub(super) fn send_append(&self, to: NodeId, count: usize, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
         };
 
-        // A *long* append is too large to be repeated at each heartbeat. The heartbeat continues
-        // after it instead, so that the reply shows whether the append has arrived.
+        // If the append in flight is too large to be repeated at each heartbeat, `long_end` has its
+        // last index. The heartbeat then names that entry as `previous`, so that the reply shows
+        // whether the append has arrived.
         let progress = &leadership.followers[&to];
         let next = match progress.long_end() {
             Some(End::Entry(last)) if count == 0 => last + 1,
@@ -130,8 +150,8 @@ impl Raft {
             previous,
             entries: entries.to_vec(),
             commit: self.commit,
-            // The reply repeats this number, which confirms the leadership for the reads of that
-            // round.
+            // Reads wait until a majority has confirmed that this node still leads. A follower
+            // confirms that by repeating this number in its reply.
             round: leadership.round,
         };
 
@@ -155,7 +175,8 @@ impl Raft {
             progress.on_heartbeat();
             progress.count_silence(step.config);
         }
-        // The `TimeoutNow` may have been lost, so allow it to be sent again.
+        // During a leadership transfer, the `TimeoutNow` to the target may have been lost. Allow it
+        // to be sent again.
         if let Some(transfer) = &mut leadership.transfer {
             transfer.is_told = false;
         }
@@ -187,14 +208,14 @@ impl Raft {
             return None;
         }
 
-        // Follow the sender, and postpone the next election. The node keeps its vote, which counts
-        // for the whole term (§5.2). Each of the two seeded bugs breaks one of these rules.
         if entries.is_empty() && step.config.breaks(Wrong::HeartbeatLeavesTimerRunning) {
+            // With this seeded bug, a heartbeat does not postpone the next election.
             self.follow(term, step);
         } else {
             self.follow_leader(from, term, step);
         }
         if step.config.breaks(Wrong::VoteClearedBySameTermAppend) {
+            // A correct node keeps its vote, which counts for the whole term (§5.2).
             self.forget_vote(step);
         }
 
@@ -218,7 +239,8 @@ impl Raft {
         commit: u64,
         step: &mut Step<'_>,
     ) -> AppendResult {
-        // The check has no exception for an empty log, nor for index 0.
+        // These two seeded bugs make exceptions from the check, for an empty log and for index 0.
+        // The correct check has none.
         if step.config.breaks(Wrong::EmptyLogAcceptsAnyOffset) {
             self.move_empty_log_without_snapshot(previous, step);
         }
@@ -266,8 +288,8 @@ impl Raft {
     ) -> AppendResult {
         self.store_entries(previous, entries, step);
 
-        // After the compared entries, the log may contain another leader's. So a follower commits
-        // and acknowledges no further (§5.3, "index of last new entry").
+        // Beyond the entries of this append, the log may still have entries of another leader. So a
+        // follower commits and acknowledges only up to here (§5.3, "index of last new entry").
         let last_new = previous + entries.len() as u64;
 
         let mut commit = leader_commit.min(last_new);
@@ -298,7 +320,7 @@ impl Raft {
         result: AppendResult,
         step: &mut Step<'_>,
     ) {
-        // The leader relies on acknowledged entries to be durable here.
+        // The reply waits for the disk, because the leader counts acknowledged entries as durable.
         let mut gate = Gate::Durable;
         if step.config.breaks(Wrong::FollowerAcksBeforeSync) {
             gate = Gate::Now;
@@ -372,6 +394,7 @@ impl Raft {
         }
 
         if step.config.breaks(Wrong::AckAboveDurableIndex) {
+            // The bug goes on treating the log as durable up to its old end.
             self.stale_durable = self.stale_durable.max(self.durable_index());
         }
         self.log.truncate_from(index);
@@ -395,6 +418,7 @@ impl Raft {
         if step.config.breaks(Wrong::AckAboveDurableIndex)
             && self.stale_durable < self.log.last_index()
         {
+            // The log has grown past its end before the truncation, so the bug forgets that end.
             self.stale_durable = 0;
         }
     }
@@ -428,6 +452,10 @@ impl Raft {
         self.advance_commit(step);
         self.send_missing(from, step);
         self.answer_reads(step);
+
+        // In a leadership transfer, only a reply of the target triggers the order to take over,
+        // because it shows that the target is up. `ORDERS_BLINDLY` restores the rule of earlier
+        // releases, where any reply did.
         if self.is_transferring_to(from) || step.config.has_bug(ORDERS_BLINDLY) {
             self.hand_over_if_caught_up(step);
         }
@@ -465,8 +493,10 @@ impl Raft {
 
     /// The last index of this node's log that no outstanding persist changes.
     fn durable_index(&self) -> u64 {
-        let touched = self.outstanding.iter().filter_map(|it| it.log_from);
-        touched.min().map_or(self.log.last_index(), |from| from - 1)
+        let first_changed = self.outstanding.iter().filter_map(|it| it.log_from);
+        first_changed
+            .min()
+            .map_or(self.log.last_index(), |from| from - 1)
     }
 
     /// Commits the entries that a majority has, if the last one is of the leader's own term (§5.3).
@@ -498,7 +528,8 @@ impl Raft {
             own = self.log.last_index();
         }
 
-        // A leader that has removed itself is not among the voters (diss. §4.2.2).
+        // The voters are those of the latest membership in the log. A leader that has removed
+        // itself is not among them (diss. §4.2.2).
         let voters = &self.in_force(config).voters;
         let stored_by = |voter: &NodeId| match leadership.followers.get(voter) {
             Some(progress) => progress.matched,
@@ -539,8 +570,8 @@ impl Raft {
         // no more entries (diss. §4.1).
         if is_new_membership {
             self.memberships.forget_below(self.commit);
-            // New members are normally tracked from the proposal on. With a seeded bug, a
-            // membership takes effect only here.
+            // A correct leader has already added the new members in `propose`. This call is for the
+            // seeded bug `ConfigEffectiveOnApply`, with which a membership takes effect only here.
             self.add_followers(step.config);
             self.drop_removed(step);
         }

@@ -1,20 +1,32 @@
-//! Snapshots and log compaction (§7).
+//! Raft's snapshots and log compaction. §n cites the Raft paper; this is its §7.
 //!
-//! A node replaces applied entries with a snapshot of the object, as a single durable fact. If a
-//! follower needs entries that the leader has deleted, the leader sends its snapshot. It sends one
-//! chunk at a time, and each identifies its snapshot. The leader finishes a snapshot even if it
-//! compacts its log again meanwhile: otherwise, it might never finish.
+//! A snapshot is the state of the replicated store after some committed entry. It consists of a
+//! `Head` and a list of small *parts*: one for each key, and one for each client session. A
+//! compaction takes a snapshot, and deletes entries that it covers. The last deleted entry is the
+//! *base* of the log.
 //!
-//! A snapshot contains only committed entries. So it replaces only entries that are missing or were
-//! never committed.
+//! # Taking a snapshot
 //!
-//! The snapshot of a large store takes many steps ([`compaction`]), and its transfer many messages.
-//! Meanwhile, the leader keeps the entries that follow the snapshot: otherwise, the follower would
-//! need the next snapshot, and never reach the log. On disk, such a snapshot is recorded as a
-//! *recipe*, which refers to the log instead of containing the data.
+//! - `compact` copies a small store in one step, and writes the copy to disk.
+//! - `compact_gradually` copies a large store a few keys at a time ([`compaction`]), so that the
+//!   node does not pause. It writes only a *recipe* to disk: a record that means "apply the log up
+//!   to this entry to the previous snapshot". The code that reads the records (`Machine::apply`)
+//!   does that first, and only then deletes the entries.
 //!
-//! *Weight* means size in bytes. Most seeded bugs are in `config.bug`. Later ones are flags in the
-//! upper bits of `compact_keep`, which `has_bug` tests and `unmarked` removes.
+//! In both cases, one record changes the snapshot and the base, so a crash cannot separate them.
+//!
+//! # Sending a snapshot
+//!
+//! If a follower needs entries that the leader has deleted, the leader sends its snapshot, one
+//! *chunk* of parts at a time. Each chunk identifies its snapshot. The leader finishes sending a
+//! snapshot even if it compacts its log again meanwhile: otherwise, it might never finish. With a
+//! large snapshot, it also keeps the entries that follow the snapshot. Otherwise, the follower
+//! would need the next snapshot, and never reach the log.
+//!
+//! A snapshot contains only committed entries. So at the follower, it replaces only entries that
+//! are missing or were never committed.
+//!
+//! `config.breaks(…)` and `config.has_bug(…)` are true only if that seeded bug is turned on.
 
 use std::sync::Arc;
 
@@ -37,7 +49,15 @@ use tribunal_machine::weight::Weigh;
 pub type Snapshot = snapshot::Snapshot<Head>;
 /// A chunk of a snapshot.
 pub type Chunk = snapshot::Chunk<Head>;
+/// A snapshot of which only the first chunks have arrived.
 pub(super) type Arriving = snapshot::Arriving<Head>;
+
+/// The number of committed entries that an automatic compaction leaves in the log. The public
+/// `Config` cannot get new fields, so the upper bits of `compact_keep` may hold other data, which
+/// `unmarked` removes.
+fn entries_to_keep(config: &Config) -> u64 {
+    unmarked(config.compact_keep)
+}
 
 /// Identifies a snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -59,6 +79,7 @@ pub(super) struct SnapshotSend {
 }
 
 impl SnapshotSend {
+    /// The index of the last entry that the snapshot contains.
     pub(super) fn ends_at(&self) -> u64 {
         self.snapshot.head.last.index
     }
@@ -71,8 +92,8 @@ impl PeerProgress {
             snapshot: latest.clone(),
             arrived: 0,
         });
-        let (snapshot, weight_max) = (&sending.snapshot, config.message_weight_max());
-        snapshot.chunk_within(sending.arrived, config.chunk_max, weight_max)
+        let (snapshot, bytes_max) = (&sending.snapshot, config.message_weight_max());
+        snapshot.chunk_within(sending.arrived, config.chunk_max, bytes_max)
     }
 
     /// The index after which the follower needs the log.
@@ -81,23 +102,34 @@ impl PeerProgress {
         sending.map_or(self.next.saturating_sub(1), SnapshotSend::ends_at)
     }
 
-    /// Handles the follower's reply to a chunk, or to a *probe*: an empty chunk that asks whether a
-    /// long one has arrived.
+    /// Handles the follower's reply to a chunk. If the reply is about the chunk in flight, the next
+    /// chunk may be sent. All other replies are ignored: if a duplicate of an earlier reply
+    /// counted, all later chunks would be sent twice.
+    ///
+    /// A chunk of more than a few entries' size is *long*: too large to be repeated at each
+    /// heartbeat. Instead, the heartbeat sends a *probe*: an empty chunk that begins where the long
+    /// one ends. Say that the long chunk in flight begins after 10 parts, and ends after 20:
+    ///
+    /// | `offset` | `arrived` | the reply is to | effect |
+    /// |---|---|---|---|
+    /// | 10 | 20 | the chunk in flight | continue from 20 |
+    /// | 20 | 20 | its probe | continue from 20 |
+    /// | 20 | 10 | its probe, and the chunk was lost | continue from 10 |
+    /// | 10 | 10 | a probe of the previous chunk | ignored |
+    /// | 0 | 10 | the previous chunk | ignored |
     fn on_chunk_ack(&mut self, receipt: &ChunkAck) {
-        // The end of the long chunk in flight, if any. `probed_end` has it only once a probe was
-        // sent.
-        let (long_end, probed_end) = (self.long_end(), self.probed_end());
+        let is_chunk_long = self.long_end().is_some();
+        // The end of the long chunk in flight, once a probe for it was sent.
+        let probed_end = self.probed_end();
         let Some(sending) = &mut self.sending else {
             return;
         };
 
-        // Only the reply to the chunk in flight counts: duplicates of earlier replies would cause
-        // all later chunks to be sent twice. A probe of the previous chunk has the same offset, but
-        // it is empty, so its reply reports no parts beyond that offset.
-        let is_late_probe = long_end.is_some() && receipt.arrived == receipt.offset;
-        let answers_chunk = receipt.offset == sending.arrived && !is_late_probe;
+        let is_same_snapshot = receipt.of == sending.snapshot.head.last;
+        let answers_previous_probe = is_chunk_long && receipt.arrived == receipt.offset;
+        let answers_chunk = receipt.offset == sending.arrived && !answers_previous_probe;
         let answers_probe = probed_end == Some(End::Parts(receipt.offset));
-        if receipt.of == sending.snapshot.head.last && (answers_chunk || answers_probe) {
+        if is_same_snapshot && (answers_chunk || answers_probe) {
             sending.arrived = receipt.arrived;
             self.end_flight();
         }
@@ -116,13 +148,15 @@ pub struct ChunkAck {
 }
 
 impl Raft {
-    /// Replaces all applied entries except the last `keep` with a snapshot. `other` holds the parts
-    /// of an object other than the store.
+    /// Handles a request to replace all applied entries, except the last `keep`, with a snapshot.
+    ///
+    /// Another protocol can use Raft to replicate an object of its own. It then passes that
+    /// object's state as `extra_parts`, which are added to the snapshot. Otherwise, they are empty.
     pub(super) fn on_compact(
         &mut self,
         id: RequestId,
         keep: u64,
-        other: Vec<Part>,
+        extra_parts: Vec<Part>,
         step: &mut Step<'_>,
     ) {
         let outcome = if self.commit == self.log.base().index {
@@ -130,7 +164,7 @@ impl Raft {
         } else if !self.knows_members(step.config) {
             Outcome::Never("this node has not learnt the members yet".into())
         } else {
-            self.compact(keep, other, step);
+            self.compact(keep, extra_parts, step);
             Outcome::Ok(Answer::Done)
         };
         step.answer(id, outcome);
@@ -139,28 +173,33 @@ impl Raft {
     /// Compacts the log if it has at least `compact_after` committed entries.
     pub(super) fn compact_if_long(&mut self, step: &mut Step<'_>) {
         let config = step.config;
-        let Some(most) = config.compact_after else {
+        let Some(compact_after) = config.compact_after else {
             return;
         };
+        // A node that has just joined may not know the members yet, and a snapshot must name them.
         if !self.knows_members(config) {
             return;
         }
 
-        // Gradual compaction records a recipe, which would not repeat the mistakes of a seeded bug.
-        let is_correct = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
-        if is_correct && compaction::is_large_within(&self.store, config.limits()) {
-            self.compact_gradually(most, step);
-        } else if self.commit - self.log.base().index >= most {
-            self.compact(unmarked(config.compact_keep), Vec::new(), step);
+        // A recipe is resolved by correct code, which knows nothing of seeded bugs. The snapshot on
+        // disk would lack a bug's mistake, and differ from the one in memory. So a node with a bug
+        // compacts in one step. `COMPACTS_AT_ONCE` restores that rule of earlier releases too.
+        let may_be_gradual = config.bug.is_none() && !config.has_bug(COMPACTS_AT_ONCE);
+        if may_be_gradual && compaction::is_large_within(&self.store, config.limits()) {
+            self.compact_gradually(compact_after, step);
+        } else if self.commit - self.log.base().index >= compact_after {
+            let extra_parts = Vec::new();
+            self.compact(entries_to_keep(config), extra_parts, step);
         }
     }
 
     /// Takes a snapshot of all committed entries, and deletes all of them except the last `keep`.
-    fn compact(&mut self, keep: u64, other: Vec<Part>, step: &mut Step<'_>) {
-        // The sessions belong to the object: without their answers, a retry is applied twice (§8).
+    fn compact(&mut self, keep: u64, extra_parts: Vec<Part>, step: &mut Step<'_>) {
+        // A correct snapshot has the last response of each session. Without it, a retry is applied
+        // twice (§8).
         let forgets_answers = step.config.breaks(Wrong::DedupTableNotInSnapshot);
         let mut snapshot = Snapshot::of(self.committed_head(), &self.store, forgets_answers);
-        snapshot.parts.extend(other);
+        snapshot.parts.extend(extra_parts);
         // The last part has the addresses of the nodes that were added, if any.
         snapshot.parts.extend(self.roster_part(self.commit));
 
@@ -168,12 +207,14 @@ impl Raft {
         self.set_snapshot(snapshot, base, step);
     }
 
-    /// Begins a snapshot once the log outweighs the previous snapshot and has at least `least` new
-    /// entries, which is the setting `compact_after`. Copies a little of the store in each call.
-    fn compact_gradually(&mut self, least: u64, step: &mut Step<'_>) {
-        let since = self.commit - self.snapshot.head.last.index;
-        let due = least.max(compaction::weight_in_entries(&self.snapshot));
-        if since >= due && !self.compactor.is_busy() {
+    /// Does one step of a large store's compaction. Begins a snapshot if one is due, copies a
+    /// little of the store, and shortens the log once the copy is complete.
+    fn compact_gradually(&mut self, compact_after: u64, step: &mut Step<'_>) {
+        // Also wait until the new entries are as large as the previous snapshot. Then the cost of
+        // snapshots for each entry does not grow with the store.
+        let new_entries = self.commit - self.snapshot.head.last.index;
+        let due_after = compact_after.max(compaction::weight_in_entries(&self.snapshot));
+        if new_entries >= due_after && !self.compactor.is_busy() {
             self.compactor.begin(self.committed_head(), &self.store);
         }
         let limits = step.config.limits();
@@ -186,11 +227,12 @@ impl Raft {
         snapshot.parts.extend(self.roster_part(head.last.index));
 
         let needed = self.needed_by_followers(head.last.index, &snapshot.parts, config);
-        let base = self.base_keeping(needed.max(unmarked(config.compact_keep)), head.last.index);
+        let base = self.base_keeping(needed.max(entries_to_keep(config)), head.last.index);
         self.log.begin_behind(base);
         self.snapshot = Arc::new(snapshot);
 
-        // Persist only a recipe. `Machine::apply` builds the data from the log.
+        // Write only a recipe. To apply the log as this node did, its reader needs the number of
+        // sessions that the store begins with, and their maximum.
         let snapshot = compaction::recipe(head, config.sessions_founding, config.sessions_max);
         step.records.push(Record::Snapshot { snapshot, base });
     }
@@ -210,22 +252,26 @@ impl Raft {
         self.position_of(last.saturating_sub(keep).max(self.log.base().index))
     }
 
-    /// Returns the number of entries up to the index `last` that followers still need. A follower
-    /// counts only if these entries are a better way to catch up than a new snapshot with these
-    /// parts.
+    /// Returns how many entries a leader should keep for slow followers, when it takes a snapshot
+    /// that has these parts and ends at the index `last`.
+    ///
+    /// A follower counts only if the log still has the entries that it needs, and if they are at
+    /// most `KEPT_PER_SNAPSHOT` times as large as the snapshot. Any other follower gets the
+    /// snapshot.
     pub(super) fn needed_by_followers(&self, last: u64, parts: &[Part], config: &Config) -> u64 {
         let Role::Leader(leadership) = &self.role else {
             return 0;
         };
-        let weight = parts.weight();
-        // A snapshot that fits into one message is always cheap enough.
-        if weight <= config.message_weight_max() || config.has_bug(COMPACTS_AT_ONCE) {
+        // `weight` is an approximate size in bytes.
+        let snapshot_bytes = parts.weight();
+        // A snapshot that fits into one message is always cheap enough to send.
+        if snapshot_bytes <= config.message_weight_max() || config.has_bug(COMPACTS_AT_ONCE) {
             return 0;
         }
 
         let is_worth_keeping = |after: &u64| {
             *after >= self.log.base().index
-                && self.log.between(*after, last).weight() <= KEPT_PER_SNAPSHOT * weight
+                && self.log.between(*after, last).weight() <= KEPT_PER_SNAPSHOT * snapshot_bytes
         };
         let needs = leadership.followers.values().map(PeerProgress::needs_after);
         let earliest = needs.filter(is_worth_keeping).min();
@@ -238,7 +284,7 @@ impl Raft {
         Position { term, index }
     }
 
-    /// Changes the snapshot and the beginning of the log as a single fact.
+    /// Replaces the snapshot, and deletes the entries up to `base`, with a single record.
     pub(super) fn set_snapshot(&mut self, snapshot: Snapshot, base: Position, step: &mut Step<'_>) {
         self.compactor.cancel();
         self.log.begin_behind(base);
@@ -259,8 +305,7 @@ impl Raft {
         step.outputs.send_gated(to, install, Gate::Now);
     }
 
-    /// Follows each long chunk in flight with an empty chunk, whose reply shows whether the long
-    /// one has arrived.
+    /// Sends a probe after each long chunk in flight (see `on_chunk_ack`).
     pub(super) fn probe_chunks(&self, step: &mut Step<'_>) {
         let Role::Leader(leadership) = &self.role else {
             return;
@@ -269,7 +314,8 @@ impl Raft {
             if let Some(End::Parts(offset)) = progress.long_end()
                 && let Some(sending) = &progress.sending
             {
-                self.send_chunk(*to, sending.snapshot.chunk(offset, 0), step);
+                let empty_chunk = sending.snapshot.chunk(offset, 0);
+                self.send_chunk(*to, empty_chunk, step);
             }
         }
     }
@@ -292,8 +338,8 @@ impl Raft {
 
         // A deposed leader learns the new term from the reply (§5.1).
         if term < self.term {
-            // A reply repeats the sender's `round`, which confirms its leadership for waiting
-            // reads. A deposed leader gets 0 instead.
+            // A reply normally repeats `round`, which tells the sender that it still leads, and may
+            // answer its waiting reads. A deposed leader gets 0 instead.
             let round = self.round_to_confirm(term, round, step.config);
             return self.answer_chunk(from, round, receipt, step);
         }
@@ -309,7 +355,8 @@ impl Raft {
             return self.answer_append(from, round, AppendResult::Matched(last.index), step);
         }
 
-        // A chunk of another snapshot replaces the parts that have arrived.
+        // Add the chunk to the parts that have arrived. If those belong to another snapshot, a
+        // correct node drops them first.
         let joins_two_snapshots = step.config.breaks(Wrong::ChunksOfTwoSnapshotsJoined);
         match Arriving::gather(&mut self.arriving, chunk, joins_two_snapshots) {
             Some(snapshot) => {
@@ -337,10 +384,10 @@ impl Raft {
         let head = &snapshot.head;
         let last = head.last;
 
-        // The node stays in its term, however old the snapshot is.
         self.store = Store::from_parts(step.config.sessions_founding, &snapshot.parts);
         self.commit = last.index;
         if step.config.breaks(Wrong::SnapshotLowersTerm) && last.term < self.term {
+            // A correct node stays in its term, however old the snapshot is.
             self.term = last.term;
             self.forget_vote(step);
         }
@@ -358,6 +405,7 @@ impl Raft {
             return self.set_snapshot_keeping_conflicts(snapshot, step);
         }
         self.set_snapshot(snapshot, last, step);
+        // Take the addresses of added nodes from the new snapshot and log.
         self.reread_roster();
     }
 

@@ -1,14 +1,35 @@
-//! The coordinator: two rounds, and the decision.
+//! The coordinator of two-phase commit: the node that receives a client's transaction. Each key
+//! belongs to one node, and the owners of the transaction's keys are its participants.
 //!
-//! In the first round, each participant locks its keys and executes its part. In the second, it is
-//! asked to prepare. Before the decision, the coordinator writes nothing to disk, and repeats no
-//! messages: after a timeout, it aborts.
+//! ```text
+//!   coordinator                       participant
+//!        | -- Execute ------------------> |  locks its keys, and executes its operations
+//!        | <----------------- Executed -- |
+//!        | -- Prepare ------------------> |  writes its part to disk
+//!        | <-------------------- Voted -- |
+//!        | -- Decided ------------------> |  after the commit is on the coordinator's disk
+//!        | <-------------------- Acked -- |
+//!        | -- Settled ------------------> |  forgets the transaction
+//! ```
+//!
+//! Before the decision, the coordinator writes nothing to disk, and repeats no messages: after a
+//! timeout, it aborts.
+//!
+//! Until it has prepared, a participant has its locks only in memory, and a crash loses them. A
+//! duplicate `Execute` can then run the operations again, perhaps with other results. So each
+//! `Execution` has an id. `Prepare` names the execution whose results the coordinator holds, and a
+//! participant that no longer has that execution votes no.
 //!
 //! Presumed abort (MLO §3): an abort needs no record and no acknowledgement, because an unknown
 //! transaction counts as aborted. A commit is durable before it is sent, and is repeated until all
 //! writers have acknowledged it.
 //!
-//! MLO is Mohan, Lindsay & Obermarck 1986, and BHG is Bernstein, Hadzilacos & Goodman 1987.
+//! `Settled` is needed because a participant in doubt may also ask the other writers (BHG §7.4). So
+//! each writer must remember a commit until it hears that all writers have it.
+//!
+//! `config.breaks(Wrong::…)` is true only if that seeded bug is turned on. To read the correct
+//! protocol, take it as false. MLO is Mohan, Lindsay & Obermarck 1986, and BHG is Bernstein,
+//! Hadzilacos & Goodman 1987.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +87,8 @@ impl TwoPhase {
             return step.answer(id, Outcome::Never(why));
         }
 
+        // The logical clock gives the transaction its age, and `incarnation` counts this node's
+        // starts.
         self.clock += 1;
         let txn = TxnId {
             stamp: self.clock,
@@ -86,6 +109,8 @@ impl TwoPhase {
         self.coordinated.insert(txn, executing);
     }
 
+    /// Handles a participant's results, `seen`. Asks for the votes once all participants have sent
+    /// theirs.
     pub(super) fn on_executed(
         &mut self,
         from: NodeId,
@@ -100,8 +125,7 @@ impl TwoPhase {
                 executed,
                 ..
             }) => {
-                // Only a participant's first execution counts. A participant that has lost its
-                // locks executes the transaction again if a duplicate of the request arrives.
+                // Only the first execution that a participant reports counts.
                 executed.entry(from).or_insert((execution, seen));
                 if executed.len() == participants(&*operations, step.config).len() {
                     self.ask_for_votes(txn, step);
@@ -112,7 +136,7 @@ impl TwoPhase {
         }
     }
 
-    /// Starts the second round. All participants have executed the transaction, so it holds all its
+    /// Sends `Prepare`. All participants have executed the transaction, so it holds all its
     /// locks.
     fn ask_for_votes(&mut self, txn: TxnId, step: &mut Step<'_>) {
         let Some(CoordinatorState::Executing {
@@ -158,7 +182,8 @@ impl TwoPhase {
         reason: Reason,
         step: &mut Step<'_>,
     ) {
-        // A refusal after the first round belongs to an execution that does not count.
+        // Once all participants have executed, a refusal can only answer a duplicate `Execute`, and
+        // does not count.
         if let Some(CoordinatorState::Executing { .. }) = self.coordinated.get(&txn) {
             self.abort(txn, reason, Some(from), step);
         }
@@ -199,8 +224,8 @@ impl TwoPhase {
         };
         step.outputs.cancel_timer(Timer::Votes(txn));
 
-        // The decision and the answer wait for the disk: after a crash without the record, the
-        // coordinator presumes an abort.
+        // `Gate::Durable` makes the decision and the response wait for the disk. Otherwise, the
+        // coordinator could announce a commit, crash without the record, and then presume an abort.
         let decision_gate =
             Gate::durable_unless(step.config.breaks(Wrong::DecisionSentBeforeLogged));
         let mut answer_gate = decision_gate;
@@ -239,9 +264,9 @@ impl TwoPhase {
     }
 
     /// Aborts an undecided transaction, and tells all participants that may hold locks for it.
-    /// `refuses` has just reported that it holds none, and is left out.
-    fn abort(&mut self, txn: TxnId, reason: Reason, refuses: Option<NodeId>, step: &mut Step<'_>) {
-        let (id, mut concerned) = match self.coordinated.get(&txn) {
+    /// `refuser` has just reported that it holds none, and is left out.
+    fn abort(&mut self, txn: TxnId, reason: Reason, refuser: Option<NodeId>, step: &mut Step<'_>) {
+        let (id, mut recipients) = match self.coordinated.get(&txn) {
             Some(CoordinatorState::Executing { id, operations, .. }) => {
                 (*id, participants(operations, step.config))
             }
@@ -257,8 +282,8 @@ impl TwoPhase {
         self.coordinated.remove(&txn);
         step.outputs.cancel_timer(Timer::Votes(txn));
 
-        concerned.retain(|node| Some(*node) != refuses);
-        for node in concerned {
+        recipients.retain(|node| Some(*node) != refuser);
+        for node in recipients {
             step.send(node, Message::Decided { txn, commit: false });
         }
         step.answer(id, Outcome::Never(reason.told()));
@@ -271,14 +296,15 @@ impl TwoPhase {
         {
             return self.commit(txn, step);
         }
-        self.abort(txn, Reason::Late, None, step);
+        let refuser = None;
+        self.abort(txn, Reason::Late, refuser, step);
     }
 
     /// Repeats the commit to the writers that have not acknowledged it.
     pub(super) fn on_acks_timeout(&mut self, txn: TxnId, step: &mut Step<'_>) {
         if let Some(CoordinatorState::Committed { unacked, .. }) = self.coordinated.get(&txn) {
-            // Repeat the commit only to other nodes, because a message to this node cannot be lost.
-            // So the special handling of such messages in `step.send` is not needed.
+            // Repeat the commit only to other nodes. `step.send` handles a message to this node
+            // without the network, so the first one cannot have been lost.
             for node in unacked.iter().filter(|node| **node != step.config.id) {
                 step.outputs
                     .send(*node, Message::Decided { txn, commit: true });
@@ -292,14 +318,15 @@ impl TwoPhase {
             Some(CoordinatorState::Committed { unacked, .. }) => {
                 unacked.remove(&from);
 
-                // A writer that has not acknowledged the commit may still ask for it (MLO §3).
+                // A correct coordinator keeps the commit until the last acknowledgement, because a
+                // writer without the commit may still ask for it (MLO §3).
                 if unacked.is_empty() || step.config.breaks(Wrong::EndedBeforeAllAcks) {
                     self.end_txn(txn, step);
                 }
             }
             Some(_) => {}
             // Only commits are acknowledged, and a commit is forgotten only after all
-            // acknowledgements. So an unknown transaction is settled.
+            // acknowledgements. So the sender has missed `Settled`, and gets it again.
             None => step.send(from, Message::Settled { txn }),
         }
     }

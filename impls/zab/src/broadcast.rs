@@ -1,10 +1,24 @@
-//! Broadcast: proposals and commits (DSN §IV, phase 3). DSN is the paper on Zab: Junqueira, Reed &
-//! Serafini, DSN 2011.
+//! Zab's broadcast phase: an established leader proposes transactions, followers acknowledge them,
+//! and the leader commits them (DSN §IV, phase 3). DSN is the paper on Zab: Junqueira, Reed &
+//! Serafini, DSN 2011. The leader's heartbeats and its check for a quorum are here too.
 //!
-//! The leader proposes while it writes: its proposals do not wait for its own disk, but it counts
-//! itself only for durable transactions. Proposals and commits are sent in zxid order. An
-//! acknowledgement or a commit also covers all earlier transactions, because messages of a session
-//! arrive in order.
+//! The leader proposes while it writes: its proposals do not wait for its own disk (`Gate::Now`),
+//! but it counts itself only for durable transactions. A *persist* is a write to disk. Proposals
+//! and commits are sent in zxid order. An acknowledgement or a commit also covers all earlier
+//! transactions, because the messages of a connection, a *session*, arrive in order.
+//!
+//! A `Learner` is the leader's record of a follower or an observer. A node can join at any time,
+//! and then passes through these stages:
+//!
+//! | stage | the node | a follower gets | an observer gets |
+//! |---|---|---|---|
+//! | `Informed`, `Promised` | is in discovery | nothing | nothing |
+//! | `Receiving` | was sent only a part of a long history | the rest of it | the rest of it |
+//! | `Synchronizing` | was sent the whole history | PROPOSE | INFORM |
+//! | `Active` | has acknowledged the history | PROPOSE, COMMIT | INFORM |
+//!
+//! `config.breaks(Wrong::…)` is true only if that seeded bug is turned on. To read the correct
+//! protocol, take it as false.
 
 use super::{
     Config, FollowerPhase, LeaderPhase, LeaderState, Learner, Message, Record, Role, Step, Timer,
@@ -17,7 +31,8 @@ use tribunal_machine::quorum::majority_position;
 impl Zab {
     /// The zxid of the next transaction; `None` if the epoch has no more.
     fn next_zxid(&self, config: &Config) -> Option<Zxid> {
-        // Uncommitted proposals have used their zxids too.
+        // Continue after the whole history, because uncommitted proposals have used their zxids
+        // too.
         let mut last = self.history.last();
         if config.breaks(Wrong::ZxidAfterCommitted) {
             last = self.committed;
@@ -36,9 +51,7 @@ impl Zab {
             return step.answer(asked_by, Outcome::Never(why.into()));
         };
 
-        // The end of the history before this proposal. Until the persist completes, the history is
-        // durable at most up to there.
-        let behind = self.history.last();
+        let previous_end = self.history.last();
         let txn = Txn { zxid, call };
         self.history.extend(std::slice::from_ref(&txn));
         let leading = self.role.leading_mut();
@@ -57,40 +70,44 @@ impl Zab {
                 step.outputs.send_gated(*node, propose, Gate::Now);
             }
         }
-        step.persist_history(behind, Record::Append(vec![txn]));
+        step.persist_history(previous_end, Record::Append(vec![txn]));
 
-        // Nothing can be committed before a disk or a follower has answered.
+        // This seeded bug counts the leader's own copy at once. A correct leader has nothing new to
+        // commit before its disk or a follower has answered.
         if step.config.breaks(Wrong::LeaderCountsItselfBeforeSync) {
             self.advance_commit(step);
         }
     }
 
+    /// Logs and acknowledges a proposal at a follower that has taken over the leader's history.
     pub(super) fn on_propose(&mut self, from: NodeId, txn: Txn, step: &mut Step<'_>) {
         let Some(is_up_to_date) = self.has_taken_over() else {
             return;
         };
         let zxid = txn.zxid;
-        let behind = self.history.last();
+        let previous_end = self.history.last();
 
         // A known transaction is only acknowledged. A session has no gaps, so a new one fits.
-        if zxid > behind {
+        if zxid > previous_end {
             self.history.extend(std::slice::from_ref(&txn));
 
-            // A proposal is logged even if it arrives before UPTODATE.
+            // A correct follower logs a proposal even if it arrives before UPTODATE.
             let skips_log =
                 step.config.breaks(Wrong::CommitBeforeNewleaderAckLost) && !is_up_to_date;
             if !skips_log {
-                step.persist_history(behind, Record::Append(vec![txn]));
+                step.persist_history(previous_end, Record::Append(vec![txn]));
             }
         }
 
-        // Sent after the persist, because the leader relies on it.
+        // The acknowledgement waits for the disk, because the leader counts the transaction as
+        // durable.
         let gate = Gate::durable_unless(step.config.breaks(Wrong::AckBeforeLogSync));
         step.outputs.send_gated(from, Message::Ack { zxid }, gate);
     }
 
-    /// Returns this follower's progress: `None` before it has taken over the leader's history,
-    /// `Some(false)` from then until UPTODATE, and `Some(true)` afterwards.
+    /// Returns `Some` if this node is a follower that has taken over the leader's history. The
+    /// value inside answers a second question: it is true if the follower has also received
+    /// UPTODATE.
     fn has_taken_over(&self) -> Option<bool> {
         match &self.role {
             Role::Following(following) => match following.phase {
@@ -113,10 +130,10 @@ impl Zab {
     /// The end of the durable part of this node's history.
     pub(super) fn last_durable(&self, step: &Step<'_>) -> Zxid {
         let persists = self.outstanding.iter().chain([&step.outstanding]);
-        // Each unfinished persist changes the history after its `behind`, so only the part up to
-        // the lowest `behind` is safely on disk.
-        let touched = persists.filter_map(|persist| persist.behind);
-        touched.fold(self.history.last(), Zxid::min)
+        // Each unfinished persist leaves the history unchanged up to some zxid. Only the part up to
+        // the lowest of those is safely on disk.
+        let unchanged_up_to = persists.filter_map(|persist| persist.behind);
+        unchanged_up_to.fold(self.history.last(), Zxid::min)
     }
 
     /// Commits the transactions that a quorum has acknowledged (DSN §IV, phase 3).
@@ -194,10 +211,10 @@ impl Zab {
         if self.has_taken_over().is_none() {
             return;
         }
-        let (zxid, behind) = (txn.zxid, self.history.last());
-        if zxid > behind {
+        let (zxid, previous_end) = (txn.zxid, self.history.last());
+        if zxid > previous_end {
             self.history.extend(std::slice::from_ref(&txn));
-            step.persist_history(behind, Record::Append(vec![txn]));
+            step.persist_history(previous_end, Record::Append(vec![txn]));
         }
         self.commit_up_to(zxid, step);
     }
@@ -223,8 +240,9 @@ impl Zab {
             return;
         };
         for (node, learner) in leading.learners.iter() {
-            // Skip learners that are receiving a long history. Each window of that transfer ends
-            // with its own PING, and a further PING would put another window in flight.
+            // Skip learners that are receiving a long history. The leader sends such a history in
+            // batches that end with a PING, and each PONG asks for the next batch. So a heartbeat's
+            // PING would put an extra batch in flight.
             if !matches!(learner, Learner::Receiving(_)) {
                 step.outputs.send_gated(*node, Message::Ping, Gate::Now);
             }
@@ -239,12 +257,13 @@ impl Zab {
         let Role::Leading(leading) = &mut self.role else {
             return;
         };
-        // Take the followers that have sent a message since the last timeout, and start a new
-        // count.
+        // Take the followers that have sent a message since the last timeout, and clear that
+        // record.
         let heard = leading.roll.call();
 
-        // Without `check_quorum`, this timer runs only until the leader is established. `heard`
-        // then has only the followers that have asked for more of the history.
+        // Without the setting `check_quorum`, this timer runs only until the leader is established.
+        // `heard` then has only the followers that have asked for more of the history. The leader
+        // stays as long as any such transfer advances.
         let can_stay = if step.config.check_quorum {
             step.config.is_quorum_with(&heard)
         } else {

@@ -4,7 +4,8 @@
 //! (DSN 2011), cited here as DSN §n, and Medeiros, "ZooKeeper's atomic broadcast protocol: theory
 //! and practice" (2012).
 //!
-//! This implementation has elections, synchronization, snapshots, and observers, which receive
+//! The *history* is Zab's log of transactions, and the *object* is the data that they change. This
+//! implementation has elections, synchronization, snapshots, and observers, which receive
 //! transactions but never vote. It is not ZooKeeper: its object is a store of numbers, without a
 //! tree, watches or ephemeral nodes, and its members cannot change.
 //!
@@ -59,11 +60,16 @@
 //! that because it looks for a leader. So a session can span several attempts to follow. NEWEPOCH
 //! contains the number of the attempt, to identify late messages of an earlier attempt.
 //!
-//! # The three holes of the paper
+//! # Three gaps in the paper
 //!
-//! Disalg-ICS-NJU/zookeeper-tla-spec found them (high-level-spec/issues.md). Here, PROPOSE goes to
-//! all followers that were sent the history, not only to those that have acknowledged it; duplicate
-//! proposals are ignored; and COMMIT-LD contains the leader's last committed zxid.
+//! Disalg-ICS-NJU/zookeeper-tla-spec found them (high-level-spec/issues.md).
+//!
+//! 1. If only followers that have acknowledged the history get proposals, a follower misses those
+//!    that are made while the history is in flight. Here, PROPOSE goes to all followers that were
+//!    sent the history.
+//! 2. A follower can receive a proposal that it already has. Here, it ignores the duplicate.
+//! 3. The leader may commit more while a follower takes over the history. So here, COMMIT-LD, which
+//!    the code calls UPTODATE, contains the leader's last committed zxid.
 //!
 //! # Partial partitions
 //!
@@ -80,36 +86,46 @@
 //!
 //! # The model
 //!
-//! `tribunal list properties zab` prints the properties, and `tribunal list profiles zab` the
-//! predefined searches with their bounds.
+//! `tribunal check zab` searches all states of small clusters, and also runs *simulations*: random
+//! executions of larger ones. `tribunal list properties zab` prints the properties, and
+//! `tribunal list profiles zab` the predefined searches with their bounds. Below, the names of
+//! settings are those for `--set`.
 //!
 //! A search starts with an established leader, because the first election has more states than
 //! everything after it. `--prefix start` includes that election. An election can go on forever, so
 //! the setting `rounds` bounds it. The system `zab-election` is the same code without clients, until
-//! a leader is established. Its check covers more elections, and *Termination*.
+//! a leader is established. Its check covers more elections, and the property *Termination*: a
+//! leader can always be elected.
 //!
-//! The model leaves these things out:
+//! ## Differences from a server
 //!
 //! - Clients use one key. The clients' sessions, by which the store recognises retries, are open
-//!   from the start, and never expire. With the setting `limit`, every threshold of size or number
-//!   is tiny, and further clients write other keys and open sessions.
+//!   from the start, and never expire.
+//! - A search never fills a server's queues, or builds a large store. The setting `limit=1` lowers
+//!   all such thresholds to one item, so that their code is checked too. Extra clients then write
+//!   other keys and open sessions.
 //! - A message has two transactions or two parts of a snapshot, where a server has 512 (the settings
 //!   `batch` and `chunk`).
-//! - The voters never change, and a quorum is a majority of them.
-//! - The search `whole` checks only safety. All others check liveness too.
+//! - Servers have `check-quorum` and `settle-late` on; with the latter, an election waits a moment
+//!   for a better vote. Most predefined searches have both off. A check also generates searches
+//!   that have both on, and that try each pair of settings and kinds of event. But the wait for a
+//!   better vote does not end in all of them. It ends in the search `failover` and in simulations.
 //! - In a search, a node that stops breaks its sessions. Only simulations have nodes that stay silent
 //!   forever. Without `check-quorum` a leader would wait for them, so such a simulation ends with all
 //!   nodes healed.
-//! - With `counter-max`, leaders step down by design, so simulations do not check *A Healthy Leader
-//!   Stays*.
-//! - Besides its predefined searches, a check generates searches that combine pairs of features.
-//!   These have `check-quorum` and `settle-late` on, as servers do. But the timer of `settle-late`,
-//!   which ends the wait for a better vote, is not combined with every feature. It expires in the
-//!   search `failover` and in simulations.
-//! - The properties whose names begin with *Counted* compare the votes and acknowledgements that a
-//!   node counts with the truth. With `--bug`, they are checked only with `--property`, because
-//!   they would end the search before the bug does visible harm. With a safety bug, the same holds
-//!   for liveness.
+//!
+//! As on a server, the voters never change, and a quorum is a majority of them.
+//!
+//! ## When a property is not checked
+//!
+//! - The largest predefined search, `whole`, checks only safety. All others check liveness too.
+//! - With the setting `counter-max`, an epoch has only a few zxids, and leaders step down by
+//!   design. So simulations then do not check *A Healthy Leader Stays*.
+//! - A search ends at its first violation. With `--bug`, that should be the harm that the bug is
+//!   known for. So the properties that could fail earlier are then checked only if `--property`
+//!   names them. Their names begin with *Counted*: they compare the votes and acknowledgements that
+//!   a node counts with the truth. With a bug that breaks safety, liveness too is checked only on
+//!   request.
 //!
 //! # After the faults
 //!
@@ -181,18 +197,24 @@ pub struct Config {
     pub counter_max: u32,
     /// The maximum number of transactions in a message. Large transactions fill a message sooner.
     pub batch_max: usize,
-    /// The maximum number of parts of a snapshot in a message. It is also the number of messages,
-    /// up to 32, that are sent before the follower must answer.
+    /// The maximum number of parts of a snapshot in a message. A *part* is one key with its value,
+    /// or one client session. This is also the number of messages, up to 32, that are sent before
+    /// the follower must answer.
     pub chunk_max: usize,
     /// The number of committed transactions after which a node compacts its history, if ever. With
-    /// a large store, the node also waits until the transactions outweigh the previous snapshot.
+    /// a large store, the node also waits until the transactions are as large as the previous
+    /// snapshot.
     pub compact_after: Option<u64>,
     /// The number of committed transactions that a compaction keeps, for followers that are
     /// slightly behind.
+    ///
+    /// This public struct cannot get new fields without breaking users' programs. So the upper bits
+    /// of this number can also carry the thresholds that a model lowers, and the switches that
+    /// restore the behaviour of earlier releases.
     pub compact_keep: u64,
     /// The maximum number of client sessions.
     pub sessions_max: usize,
-    /// The number of sessions that are open from the start.
+    /// The number of client sessions that are open from the start.
     pub sessions_founding: u64,
     /// The seeded bug that is turned on, if any.
     pub bug: Option<Wrong>,
@@ -218,8 +240,8 @@ impl Config {
         }
     }
 
-    /// Returns the thresholds of size and number, which a model may lower. This public struct
-    /// cannot get a new field, so they are encoded in spare high bits of `compact_keep`.
+    /// Returns the thresholds for full queues, long messages and large stores. They are those of a
+    /// server, unless a model has put lower ones into `compact_keep`.
     fn limits(&self) -> Limits {
         Limits::of(self.compact_keep)
     }
@@ -297,8 +319,8 @@ pub enum Record {
     /// A snapshot replaces the previous one. The history begins after `base`, which is the last
     /// transaction of the snapshot or an earlier one.
     Snapshot {
-        /// The snapshot. The snapshot of a large store only refers to the history, and
-        /// [`Machine::apply`] fills in the data.
+        /// The snapshot. For a large store, this has no data, and [`Machine::apply`] computes the
+        /// data from the previous snapshot and the history.
         snapshot: Snapshot,
         /// The last transaction that is deleted.
         base: Zxid,
@@ -325,6 +347,7 @@ pub struct Zab {
     current: Epoch,
     history: History,
     snapshot: Arc<Snapshot>,
+    /// Copies a large store into a new snapshot, a few keys in each step.
     compactor: Compactor<Zxid>,
     /// The persists that are not yet durable, oldest first.
     outstanding: Vec<PendingPersist>,
@@ -342,7 +365,8 @@ pub struct Zab {
 struct PendingPersist {
     /// True if the persist changes an epoch.
     epoch: bool,
-    /// The last transaction before those that the persist changes.
+    /// The last transaction that the persist leaves unchanged; `None` if it does not change the
+    /// history. Until the persist completes, the history is durable at most up to here.
     behind: Option<Zxid>,
 }
 
@@ -408,7 +432,7 @@ struct LeaderState {
     promised: BTreeSet<NodeId>,
     /// The client requests that wait for their transactions to be committed.
     pending: Map<Zxid, RequestId>,
-    /// The roll call: the followers that have sent a message since the last expiry of
+    /// The followers that have sent a message since the last expiry of
     /// [`Timer::Quorum`].
     roll: ActivityTracker,
 }
@@ -447,8 +471,8 @@ enum Learner {
     /// everything up to this zxid.
     Active(Zxid),
     /// The learner was sent the beginning of a long history, and its PONG asks for more. This state
-    /// follows `Promised`, but is listed last so that the other variants keep their hashes in old
-    /// traces.
+    /// follows `Promised`. It is listed last so that the other variants keep their hashes, which
+    /// servers of earlier releases have recorded in their traces.
     Receiving(Cursor),
 }
 
@@ -543,6 +567,7 @@ impl Zab {
         self.current = epoch;
     }
 
+    /// Returns whether all changes of the promise and the epoch are on disk, including this step's.
     fn is_epoch_durable(&self, step: &Step<'_>) -> bool {
         !step.outstanding.epoch && !self.outstanding.iter().any(|persist| persist.epoch)
     }
@@ -560,8 +585,8 @@ impl Zab {
         let own = self.own_vote(step.config);
         self.step_election(step, |election, electorate, effects| {
             election.begin(own, electorate, effects);
-            // With `false`, the wait for a better vote is not over.
-            election.settle_if_agreed(false, electorate, effects);
+            let has_waited_for_better_vote = false;
+            election.settle_if_agreed(has_waited_for_better_vote, electorate, effects);
         });
     }
 
@@ -575,7 +600,8 @@ impl Zab {
         config.is_voter(config.id).then_some(vote)
     }
 
-    /// Runs `act` on the embedded election, and carries out its effects.
+    /// Runs `act` on the election, which is a state machine of its own, and carries out the effects
+    /// that it requests. The `Electorate` tells it who votes, and which peers are reachable.
     fn step_election(
         &mut self,
         step: &mut Step<'_>,
@@ -604,6 +630,8 @@ impl Zab {
         }
     }
 
+    /// Handles a message of the election, which has the sender's round, its vote and its
+    /// *standing*: looking, following or leading.
     fn on_notification(&mut self, from: NodeId, notice: &Notification, step: &mut Step<'_>) {
         // A node that looks for a leader does not follow one.
         if let Role::Looking(followers) = &mut self.role
@@ -640,8 +668,8 @@ impl Zab {
 
     /// Tells `to` the state of this node's election.
     fn send_standing(&self, to: NodeId, step: &mut Step<'_>) {
-        // With `false`, the message asks for no reply.
-        let notice = self.election.notification(false);
+        let asks_for_reply = false;
+        let notice = self.election.notification(asks_for_reply);
         step.outputs.send(to, Message::Election(notice));
     }
 
@@ -679,7 +707,8 @@ impl Zab {
                 step.outputs.set_timer(Timer::Election, Span::Election);
                 self.step_election(step, |election, electorate, effects| {
                     election.ask_all(electorate, effects);
-                    election.settle_if_agreed(false, electorate, effects);
+                    let has_waited_for_better_vote = false;
+                    election.settle_if_agreed(has_waited_for_better_vote, electorate, effects);
                 });
             }
         }
@@ -733,15 +762,16 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Adds a record that changes the promise or the current epoch.
     fn persist_epoch(&mut self, record: Record) {
         self.outstanding.epoch = true;
         self.records.push(record);
     }
 
-    /// Adds a record that changes the history after the zxid `behind`.
-    fn persist_history(&mut self, behind: Zxid, record: Record) {
-        let touched = self.outstanding.behind.get_or_insert(behind);
-        *touched = behind.min(*touched);
+    /// Adds a record that changes the history after the zxid `last_unchanged`.
+    fn persist_history(&mut self, last_unchanged: Zxid, record: Record) {
+        let earliest = self.outstanding.behind.get_or_insert(last_unchanged);
+        *earliest = last_unchanged.min(*earliest);
         self.records.push(record);
     }
 
@@ -787,12 +817,13 @@ impl Machine for Zab {
             }
             Record::Append(txns) => durable.history.extend(txns),
             Record::Snapshot { snapshot, base } => {
-                // The snapshot may only refer to the history. Build its data from the previous
-                // snapshot and the transactions since, before those are deleted.
+                // If the record has no data, compute it: apply the transactions in the history to
+                // the previous snapshot. This must happen before those transactions are deleted.
                 let previous = &durable.snapshot;
                 let txns = durable.history.between(previous.head, snapshot.head);
                 let calls = txns.iter().map(|txn| (txn.zxid.number(), &txn.call));
                 durable.snapshot = compaction::resolve(snapshot, previous, calls);
+                // Delete the transactions up to `base`.
                 durable.history.begin_behind(*base);
             }
         }
@@ -841,7 +872,8 @@ impl Machine for Zab {
             Input::Message { from, message } => self.on_message(from, message, &mut step),
             Input::Link { peer, up } => self.on_link(peer, up, &mut step),
             Input::Timer(Timer::Election) => self.on_election_timeout(&mut step),
-            // The wait for a better vote is over.
+            // No better vote has arrived in time, so `on_patience` settles on the current one if a
+            // quorum agrees.
             Input::Timer(Timer::Settle) => self.step_election(&mut step, Election::on_patience),
             Input::Timer(Timer::Heartbeat) => self.on_heartbeat_timeout(&mut step),
             Input::Timer(Timer::Quorum) => self.on_quorum_timeout(&mut step),
@@ -935,8 +967,8 @@ impl Zab {
             Message::AckEpoch {
                 current,
                 last,
-                counts,
-            } => self.on_ack_epoch(from, (current, last), counts, step),
+                counts: is_promised_to_this_node,
+            } => self.on_ack_epoch(from, (current, last), is_promised_to_this_node, step),
             Message::AckNewLeader { epoch } => self.on_ack_new_leader(from, epoch, step),
             Message::Ack { zxid } => self.on_ack(from, zxid, step),
             Message::Pong => self.on_pong(from, step),

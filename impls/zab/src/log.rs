@@ -1,3 +1,18 @@
+//! The log of a Zab node, which the paper calls its *history*: transactions in the order of their
+//! zxids.
+//!
+//! Compaction replaces the oldest transactions with a snapshot, and deletes them from the history.
+//! The zxid of the last of them stays as the history's *base*. With zxids written as
+//! `epoch.counter`:
+//!
+//! ```text
+//!   1.1  1.2 | 1.3  3.1  3.2      base() = 1.2         count_to(3.1) = 2
+//!   deleted  | kept               last() = 3.2         floor(2.7) = 1.3
+//! ```
+//!
+//! "Up to" always includes the given zxid, and "after" excludes it. In the names of methods,
+//! *behind* means after.
+
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -6,31 +21,33 @@ use super::Zxid;
 use tribunal_machine::object::Call;
 use tribunal_machine::weight::Weigh;
 
-/// One transaction: an entry of the replicated history, which is Zab's log.
+/// One transaction: an entry of the history.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Txn {
     /// The transaction's ID: its epoch, and its number in that epoch.
     pub zxid: Zxid,
-    /// The command that the object executes once it is committed.
+    /// The command that the replicated state machine executes once the transaction is committed.
     pub call: Call,
 }
 
+// The weight is the approximate size, which limits how much is sent at once.
 impl Weigh for Txn {
     fn weight(&self) -> u64 {
         self.call.weight()
     }
 }
 
-/// The transactions of a node. The transactions up to the history's base are deleted. In the names
-/// of the methods, *behind* means after.
+/// The transactions that a node has not yet compacted.
 ///
 /// Two histories that contain the same zxid are equal up to it, because one leader created that
-/// transaction at the end of its own history. They may begin at different points.
+/// transaction at the end of its own history. Their bases may differ, since each node compacts by
+/// itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct History {
+    /// The zxid of the last compacted transaction, or `0.0` if there is none.
     base: Zxid,
-    /// The transactions after `base`. Copies of a node share them, because models copy and compare
-    /// a node at most of its steps.
+    /// The transactions after `base`. The model checker clones and compares a node at most steps.
+    /// To make that cheap, clones share this list until one of them changes it.
     txns: Arc<Vec<Txn>>,
 }
 
@@ -41,36 +58,40 @@ impl History {
         History { base, txns }
     }
 
-    /// The last deleted transaction.
+    /// The zxid of the last compacted transaction.
     pub fn base(&self) -> Zxid {
         self.base
     }
 
-    /// The last transaction, or the base if there is none.
+    /// The zxid of the last transaction, or the base if there is none.
     pub fn last(&self) -> Zxid {
         self.txns.last().map_or(self.base, |txn| txn.zxid)
     }
 
-    /// All transactions, in order.
+    /// All transactions after the base, in order.
     pub fn txns(&self) -> &[Txn] {
         &self.txns
     }
 
-    /// The number of transactions up to `zxid`.
+    /// The number of transactions after the base, up to `zxid`.
     pub fn count_to(&self, zxid: Zxid) -> usize {
         self.txns.partition_point(|txn| txn.zxid <= zxid)
     }
 
-    /// The transactions after `after`, up to `to`.
+    /// The transactions after `after`, up to `to`. Empty if `after` is the later of the two.
     pub fn between(&self, after: Zxid, to: Zxid) -> &[Txn] {
         let end = self.count_to(to);
-        &self.txns[self.count_to(after).min(end)..end]
+        let start = self.count_to(after).min(end);
+        &self.txns[start..end]
     }
 
-    /// The last transaction up to `zxid`, or the base if there is none.
+    /// The zxid of the last transaction up to `zxid`, or the base if there is none.
+    ///
+    /// A leader calls this with the last zxid of a follower, to find the last transaction that both
+    /// have. The follower must truncate its history there.
     pub fn floor(&self, zxid: Zxid) -> Zxid {
-        let before = self.count_to(zxid).checked_sub(1);
-        before.map_or(self.base, |place| self.txns[place].zxid)
+        let last_index = self.count_to(zxid).checked_sub(1);
+        last_index.map_or(self.base, |index| self.txns[index].zxid)
     }
 
     /// Adds transactions at the end.
@@ -84,7 +105,7 @@ impl History {
         Arc::make_mut(&mut self.txns).truncate(kept);
     }
 
-    /// Deletes all transactions up to `base`.
+    /// Compacts the history: deletes all transactions up to `base`, and makes that the new base.
     pub fn begin_behind(&mut self, base: Zxid) {
         let dropped = self.count_to(base);
         Arc::make_mut(&mut self.txns).drain(..dropped);

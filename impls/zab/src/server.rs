@@ -1,13 +1,16 @@
-//! Zab as a server.
+//! Zab as a real process, for `tribunal run zab`. The shared runtime supplies the sockets, the disk
+//! and the timers. This file supplies Zab's side: the JSON of its clients' requests (`Service`),
+//! and the configuration that follows from the command line (`ServerMachine`).
 //!
-//! In addition to the requests of [`store`], whose reads are transactions here, a node accepts
+//! A node accepts the usual requests of a key-value store ([`store`]). Zab executes all of them as
+//! transactions, even `read`, so they are linearizable. It also accepts these:
 //!
-//! | body | request |
-//! |---|---|
-//! | `local_read`, `key`, perhaps `seen` | a read from this node's own copy; `seen` is the latest zxid that the client knows |
-//! | `compact` | this node replaces transactions with a snapshot |
+//! | `type` | fields | request |
+//! |---|---|---|
+//! | `local_read` | `key`, and optionally `seen` | a read from this node's own copy; `seen` is the latest zxid that the client knows |
+//! | `compact` | | this node replaces transactions with a snapshot |
 //!
-//! Every reply from the object has a field `zxid`: it reflects all transactions up to this one.
+//! Every response from the store has a field `zxid`, and reflects all transactions up to that one.
 
 use std::collections::BTreeSet;
 
@@ -52,9 +55,12 @@ impl Service for Zab {
         })
     }
 
-    /// Reports NEWLEADER and its acknowledgement as votes. The node logs such a *claim*, and the
-    /// harness compares it with those of other nodes. The votes of an election bind no node, but
-    /// only one node gets as far as NEWLEADER in an epoch.
+    /// Returns the *claim* that an outgoing message makes. A node logs its claims, and the harness
+    /// compares those of all nodes, for example to find a node that voted twice in one epoch.
+    ///
+    /// NEWLEADER counts as the leader's vote for itself, and its acknowledgement as a vote for the
+    /// leader, because only one node gets as far as NEWLEADER in an epoch. The votes of Zab's
+    /// election would not do: they bind no node.
     fn claim_in_message(from: NodeId, to: NodeId, message: &Message) -> Option<Claim> {
         match *message {
             Message::NewLeader { epoch } => Some(Claim::Voted(from, epoch.into())),
@@ -63,6 +69,8 @@ impl Service for Zab {
         }
     }
 
+    /// Returns the epoch that an outgoing message commits its sender to. The node must not fall
+    /// back below it, even after a restart.
     fn promised_epoch(message: &Message) -> Option<u64> {
         match *message {
             Message::AckNewLeader { epoch } => Some(epoch.into()),
@@ -73,6 +81,7 @@ impl Service for Zab {
     fn reply(kind: &str, response: Reply) -> Result<Body, Refusal> {
         let Reply { zxid, answer } = response;
         let mut body = match (kind, answer) {
+            // A local read of a missing key succeeds, without a `value`.
             (LOCAL_READ, Answer::Value(None)) => Body::new(),
             (_, answer) => store::reply_body(answer)?,
         };
@@ -119,11 +128,16 @@ impl ServerMachine for Zab {
         },
     ];
 
-    /// The model turns `check-quorum` off by default, but the server turns it on.
+    /// The settings that make Zab's model behave like this server. A run asks that model whether
+    /// the cluster must stay available without certain nodes. The answer depends on `check-quorum`,
+    /// which is off in the model by default, but on in the server.
     const AS_MODEL: &'static [(&'static str, u8)] = &[(CHECK_QUORUM, 1)];
 
-    /// The fixed bugs that are restored to replay old traces. `since` is the first version of
-    /// traces with the fix.
+    /// The changes of behaviour since earlier releases.
+    ///
+    /// A server can record its inputs and outputs in a *trace*. A replay feeds the inputs to the
+    /// state machine, and expects the same outputs. So to replay an old trace, `restore_bug` turns
+    /// the old behaviour on again. `since` is the first version of the trace format with the fix.
     const FIXES: &'static [Fix] = &[
         Fix {
             bug: SENT_AT_ONCE,
@@ -152,9 +166,10 @@ impl ServerMachine for Zab {
         config.observers.clone()
     }
 
-    fn config(role: &NodeConfig) -> Result<Config, ConfigError> {
-        let settings = &role.settings;
-        let nodes: BTreeSet<NodeId> = all_nodes(role).collect();
+    /// Builds the configuration from the options on the node's command line.
+    fn config(options: &NodeConfig) -> Result<Config, ConfigError> {
+        let settings = &options.settings;
+        let nodes: BTreeSet<NodeId> = all_nodes(options).collect();
         let observers = settings.count(OBSERVERS)?;
         let observers = observers.map_or(0, |count| usize::try_from(count).unwrap_or(usize::MAX));
         // The last nodes are the observers, and at least one node must vote.
@@ -164,9 +179,12 @@ impl ServerMachine for Zab {
                 nodes.len()
             )));
         };
-        let mut config = Config::new(role.node, nodes.iter().copied().take(voters));
+        let mut config = Config::new(options.node, nodes.iter().copied().take(voters));
         config.observers = nodes.into_iter().skip(voters).collect();
-        config.bug = wrong_version(role, BUGS, Wrong::named)?;
+
+        // The seeded bug that `--bug` names, if any.
+        config.bug = wrong_version(options, BUGS, Wrong::named)?;
+
         let check_quorum = settings.switch(CHECK_QUORUM)?;
         config.check_quorum = check_quorum.unwrap_or(config.check_quorum);
         config.settles_late = settings.switch(SETTLE_LATE)?.unwrap_or(config.settles_late);
@@ -178,7 +196,8 @@ impl ServerMachine for Zab {
                 ))
             })?;
         }
-        if let Some((after, keep)) = role.compaction.lengths() {
+
+        if let Some((after, keep)) = options.compaction.lengths() {
             config.compact_after = Some(after);
             config.compact_keep = keep;
         }

@@ -1,6 +1,6 @@
-//! Synchronization: all followers take over the leader's history (DSN §IV, phase 2). DSN is the
-//! paper on Zab: Junqueira, Reed & Serafini, DSN 2011. A *learner* is a follower, or an observer,
-//! which does not vote. A *persist* is an atomic write to disk.
+//! Synchronization: after a new leader has its epoch, all followers take over its history (DSN §IV,
+//! phase 2). DSN is the paper on Zab: Junqueira, Reed & Serafini, DSN 2011. A *learner* is a
+//! follower, or an observer, which does not vote. A *persist* is an atomic write to disk.
 //!
 //! ```text
 //!   leader                                   follower
@@ -10,14 +10,31 @@
 //!      | -- UPTODATE(committed) ------------> |  after a quorum of acks
 //! ```
 //!
-//! Transactions that only the follower has were never committed: a quorum with them would have
-//! refused the leader its epoch. Histories that contain the same zxid are equal up to it. So the
-//! common part of both histories ends with the leader's last zxid that is not after the follower's
-//! last one.
+//! The leader tracks each learner through these states of `Learner`:
 //!
-//! An established leader continues to propose while a follower receives the history. These
-//! proposals are part of that history (`transfer.rs`), or follow NEWLEADER in the session. An
-//! observer receives only committed transactions, so it waits until the leader can commit.
+//! 1. `Informed`: it has asked to join.
+//! 2. `Promised`: it has accepted the epoch, and reported its last zxid. This file begins here.
+//! 3. `Receiving`: it is being sent a long history, in several parts (`transfer.rs`).
+//! 4. `Synchronizing`: it was sent the whole history, and NEWLEADER.
+//! 5. `Active`: it has acknowledged NEWLEADER.
+//!
+//! The leader is *established* once a quorum has taken over its history. It then continues to
+//! propose while a late follower receives the history. These proposals are part of that history, or
+//! follow NEWLEADER on the same connection.
+//!
+//! # Why TRUNC is safe
+//!
+//! A committed transaction is on a quorum, so one of the nodes that promised the leader its epoch
+//! has it. A leader that lacked it would have seen that node's longer history, and given up. So
+//! transactions that only the follower has were never committed.
+//!
+//! Histories that contain the same zxid are equal up to it. So the common part of both histories
+//! ends with the leader's last zxid that is not after the follower's last one.
+//!
+//! # Names
+//!
+//! `config.breaks(Wrong::X)` is true if the seeded bug X is turned on, and never in the correct
+//! protocol. In the methods of `History`, "behind" means "after".
 
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +60,9 @@ pub struct Synchronized {
 /// The parts of the leader's history that a follower has received before NEWLEADER.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct IncomingSync {
+    /// The chunks of a snapshot that is still incomplete.
     arriving: Option<snapshot::Arriving>,
+    /// The changes to make at NEWLEADER.
     taken: Synchronized,
 }
 
@@ -74,6 +93,7 @@ impl Zab {
         let learners: Vec<NodeId> = leading.learners.keys().copied().collect();
 
         // The leader takes over its own history, which changes only the epoch.
+        // `current` is the epoch of this node's history, and `accepted` is its latest promise.
         self.current = self.accepted.epoch;
         step.persist_epoch(epoch_only(self.current));
 
@@ -95,7 +115,8 @@ impl Zab {
         }
 
         // First find the point up to which both histories agree: the end of a snapshot (SNAP), the
-        // last common transaction (TRUNC), or the follower's end.
+        // last common transaction (TRUNC), or the follower's end. A snapshot is needed if the
+        // leader has compacted away transactions that the follower lacks.
         if last < self.history.base() {
             let head = self.snapshot.head;
             return self.begin_transfer(to, Cursor::Snapshot { head, offset: 0 }, step);
@@ -110,8 +131,8 @@ impl Zab {
         self.begin_transfer(to, Cursor::After(shared), step);
     }
 
-    /// Buffers a part of the leader's history until NEWLEADER. The buffer is dropped if the session
-    /// breaks before that.
+    /// Buffers a part of the leader's history until NEWLEADER. The buffer is dropped if the
+    /// connection breaks before that.
     pub(super) fn buffer_sync(&mut self, part: Message) {
         if let Role::Following(following) = &mut self.role
             && let FollowerPhase::Synchronization(incoming) = &mut following.phase
@@ -123,8 +144,8 @@ impl Zab {
                     // A snapshot replaces the parts so far: the leader may have compacted its
                     // history since it sent them.
                     *taken = Synchronized::default();
-                    // With `false`, chunks of different snapshots are never mixed.
-                    taken.snapshot = snapshot::Arriving::gather(arriving, chunk, false);
+                    let mixes_snapshots = false;
+                    taken.snapshot = snapshot::Arriving::gather(arriving, chunk, mixes_snapshots);
                 }
                 Message::Diff(txns) => taken.txns.extend(txns),
                 _ => {}
@@ -146,7 +167,8 @@ impl Zab {
         following.phase = FollowerPhase::Synchronized;
         self.take_over(taken, step);
 
-        // Sent after the persist, because the leader relies on the durable history.
+        // The gate holds the message back until the persist is durable, because the leader relies
+        // on the durable history.
         let gate = Gate::durable_unless(step.config.breaks(Wrong::AckNewleaderBeforeSync));
         step.outputs
             .send_gated(from, Message::AckNewLeader { epoch }, gate);
@@ -157,18 +179,20 @@ impl Zab {
     fn take_over(&mut self, mut taken: Synchronized, step: &mut Step<'_>) {
         if step.config.breaks(Wrong::EpochBeforeHistory) {
             step.persist_epoch(epoch_only(taken.epoch));
-            // Write the history in a second persist, so that a crash can fall between the two.
+            // Seeded bug: the history goes into a second persist, so a crash can fall between the
+            // two.
             step.split_persist();
         }
 
-        // Transactions that only this node has were never committed, and must go.
         if step.config.breaks(Wrong::TruncIgnored) {
+            // Seeded bug: keep the uncommitted transactions that the leader does not have.
             taken.keep = None;
         }
 
         self.current = taken.epoch;
-        // The history after `kept` is not durable until this step's persist is.
-        let kept = match &taken.snapshot {
+        // The history after this zxid is not durable until this step's persist is. A snapshot
+        // replaces all of it.
+        let last_unchanged = match &taken.snapshot {
             Some(_) => Zxid::default(),
             None => taken.keep.unwrap_or(self.history.last()),
         };
@@ -182,7 +206,7 @@ impl Zab {
 
         // The record also changes the epoch, which is not durable until this persist completes.
         step.outstanding.epoch = true;
-        step.persist_history(kept, Record::Synchronized(taken));
+        step.persist_history(last_unchanged, Record::Synchronized(taken));
     }
 
     pub(super) fn on_ack_new_leader(&mut self, from: NodeId, epoch: Epoch, step: &mut Step<'_>) {
@@ -258,9 +282,9 @@ impl Zab {
         following.phase = FollowerPhase::Broadcast;
         self.commit_up_to(committed, step);
 
-        // Applied transactions stay in the history until a snapshot replaces them.
         if step.config.breaks(Wrong::HoleInCommittedLog) {
-            // The bug affects only the history in memory, which is sent to other nodes.
+            // Seeded bug: drop the committed transactions, although no snapshot has replaced them.
+            // This affects only the history in memory, which is sent to other nodes.
             self.history.begin_behind(self.committed);
         }
     }

@@ -1,8 +1,23 @@
-//! The settings, predefined searches and deadlines of each detector, for its model.
+//! The settings, predefined searches (*profiles*) and deadlines of the three failure detectors, for
+//! `tribunal check` and `tribunal simulate`.
 //!
-//! A bounded search cannot wait for "eventually". So each detector promises *deadlines*: the times
-//! by which it must suspect a stopped node, and trust a running one again. The module `properties`
-//! checks them. They count from `STABLE_FROM`, the time from which messages have a maximum delay.
+//! - In `Heartbeat`, nodes send each other heartbeats, and suspect a peer after a timeout.
+//! - `Accrual` sends the same heartbeats, but suspects a peer whose silence is unlikely, given its
+//!   recent ones. Both share the state machine `Pulse`.
+//! - In `Observer`, each node (a *subject*) is polled by one other node (its *observer*). Each of
+//!   the two suspects the other after a timeout, and tells all nodes. A subject that suspects its
+//!   observer chooses the next node instead.
+//!
+//! A bounded search cannot wait for "eventually". So each detector promises `Deadlines`: the times
+//! by which it must suspect a stopped node (`detects`), and trust a running one again (`settles`).
+//! They count from `STABLE_FROM`, the time from which messages have a maximum delay. They are built
+//! from three quantities of `Timing`:
+//!
+//! | quantity | meaning |
+//! |---|---|
+//! | `period` | the time between two heartbeats of a node; it also looks for silent peers only then |
+//! | `clock_lead()` | the longest that a message can take, from the sender's clock to the receiver's |
+//! | `longest_silence()` | the longest time between the arrivals of two heartbeats of a running peer |
 
 use crate::bugs::IGNORES_OLD_SUSPICION;
 use crate::{
@@ -27,17 +42,17 @@ pub(super) fn setting_of<D: Detector>(bounds: &Bounds, setting: &Setting) -> u64
     bounds.setting(D::settings(), setting.name).into()
 }
 
-/// Returns the deadlines of a heartbeat detector, given its longest timeout.
-fn pulse_deadlines(timing: Timing, longest: u64, mistakes: u64) -> Deadlines {
+/// Returns the deadlines of `Heartbeat` or `Accrual`. `mistakes` is the number of false suspicions
+/// that an adaptive timeout may need to grow long enough.
+fn pulse_deadlines(timing: Timing, longest_timeout: u64, mistakes: u64) -> Deadlines {
     Deadlines {
         // The last heartbeat may arrive `clock_lead` late, by the receiver's clock. Then the
         // timeout passes, and the receiver notices that at its next own heartbeat.
-        detects: timing.clock_lead() + longest + timing.period,
+        detects: timing.clock_lead() + longest_timeout + timing.period,
         // Each stopped node is noticed independently of other stops.
         in_turn: false,
         // After this time, every running peer has been heard, and must no longer be suspected.
         settles: timing.longest_silence(),
-        // The false suspicions that an adaptive timeout may still need to grow long enough.
         mistakes: u8::try_from(mistakes).unwrap_or(u8::MAX),
     }
 }
@@ -54,10 +69,10 @@ fn two_nodes<D: Detector>(ticks: u8, chosen: &[(&Setting, u8)]) -> Bounds {
 }
 
 /// Returns the profile `late`, in which messages have no maximum delay before time 3. It has
-/// `ticks` time units, and at most `in_flight` messages in transit. `who` is the setting for the
-/// number of watching or watched nodes, with its value.
-fn late_profile<D: Detector>(ticks: u8, in_flight: u8, who: (&Setting, u8)) -> Profile {
-    let bounds = two_nodes::<D>(ticks, &[(&STABLE_FROM, 3), who]);
+/// `ticks` time units, and at most `in_flight` messages in transit. `watching` is the setting for
+/// the number of watching or watched nodes, with its value.
+fn late_profile<D: Detector>(ticks: u8, in_flight: u8, watching: (&Setting, u8)) -> Profile {
+    let bounds = two_nodes::<D>(ticks, &[(&STABLE_FROM, 3), watching]);
     Profile::new("late", bounds.with(Limit::InFlight, in_flight))
         .finds("a node that is suspected by mistake stays suspected")
 }
@@ -74,14 +89,14 @@ const WATCHERS_OF_WINDOWS: Setting = Setting {
 };
 
 /// Returns the configuration of a node. It watches others only if the setting `watchers` includes
-/// it, and sends heartbeats only to watchers.
+/// it, and sends heartbeats only to watchers, its `audience`.
 fn pulse_config<D: Detector, P>(
     id: NodeId,
     bounds: &Bounds,
     bug: Option<Wrong>,
-    patience: P,
+    rule_settings: P,
 ) -> Config<P> {
-    let mut config = Config::new(id, nodes(bounds), patience);
+    let mut config = Config::new(id, nodes(bounds), rule_settings);
     config.bug = bug;
     config.audience.retain(|node| D::watches(bounds, *node));
     if !D::watches(bounds, id) {
@@ -102,6 +117,7 @@ impl<P: SuspicionRule> DetectorState for Pulse<P> {
         Pulse::is_suspected(self, peer)
     }
 
+    /// Returns the time at which the node last sent its heartbeats.
     fn beaten(&self) -> u64 {
         self.last_heartbeat()
     }
@@ -176,8 +192,8 @@ impl Detector for Heartbeat {
         let timing = Timing::from_bounds::<Self>(bounds);
         let Timeouts { first, step, most } = timeouts(bounds);
         // Allow one mistake for each step by which the first timeout is too short.
-        let short = timing.longest_silence().min(most).saturating_sub(first);
-        pulse_deadlines(timing, most, short.div_ceil(step.max(1)))
+        let shortfall = timing.longest_silence().min(most).saturating_sub(first);
+        pulse_deadlines(timing, most, shortfall.div_ceil(step.max(1)))
     }
 
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
@@ -240,7 +256,7 @@ impl Detector for Accrual {
 
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Config<AccrualSettings> {
         let set = |setting| setting_of::<Self>(bounds, setting);
-        let patience = AccrualSettings {
+        let rule_settings = AccrualSettings {
             // The setting is in tenths, and the detector counts in thousandths.
             threshold: (100 * set(&THRESHOLD)).min(PHI_MAX - 1),
             window: set(&WINDOW) as usize,
@@ -248,12 +264,17 @@ impl Detector for Accrual {
             deviation_min: set(&DEVIATION),
             most: set(&LONGEST),
         };
-        pulse_config::<Self, _>(node, bounds, bug, patience)
+        pulse_config::<Self, _>(node, bounds, bug, rule_settings)
     }
 
     fn promise(bounds: &Bounds) -> Deadlines {
-        let longest = setting_of::<Self>(bounds, &LONGEST);
-        pulse_deadlines(Timing::from_bounds::<Self>(bounds), longest, 0)
+        let longest_timeout = setting_of::<Self>(bounds, &LONGEST);
+        let mistakes = 0;
+        pulse_deadlines(
+            Timing::from_bounds::<Self>(bounds),
+            longest_timeout,
+            mistakes,
+        )
     }
 
     fn watches(bounds: &Bounds, node: NodeId) -> bool {
@@ -275,9 +296,10 @@ settings! {
         "number of nodes, the first ones, that are observed; 0 for all, which is necessary to notice more than one stopped node";
 }
 
-/// Returns the longest time without a reply from a subject, or without a poll from an observer. In
-/// the observer detector, each node (the *subject*) is polled by one other node (its *observer*).
+/// Returns the longest time without a reply from a running subject, or without a poll from a
+/// running observer.
 fn observer_silence(timing: Timing) -> u64 {
+    // A reply takes the wait for the next poll, and two messages.
     let reply = timing.period + 2 * timing.clock_lead();
     reply.max(timing.longest_silence())
 }
@@ -311,8 +333,9 @@ impl Detector for Observer {
         config
     }
 
-    /// Turns on a seeded bug that has no variant of `Wrong`. The released configuration cannot get
-    /// a new field, so the bug is a flag in the unused upper bits of `timeout`.
+    /// Turns on a seeded bug that was added after `Wrong`, the enum of seeded bugs, was released.
+    /// The released configuration cannot get a new field, so the bug is a flag in the unused upper
+    /// bits of `timeout`.
     fn seed_later_bug(config: &mut ObserverConfig, name: &str) {
         if name == IGNORES_OLD_SUSPICION.name() {
             config.timeout = IGNORES_OLD_SUSPICION.mark(config.timeout);
@@ -321,34 +344,43 @@ impl Detector for Observer {
 
     fn refuses(bounds: &Bounds) -> Option<String> {
         let subjects = setting_of::<Self>(bounds, &SUBJECTS);
-        let some = (1..u64::from(bounds.nodes)).contains(&subjects);
-        let least = u64::from(bounds.nodes.saturating_sub(1));
-        let unnoticed = some && (subjects < least || bounds.get(Limit::Halts) > 1);
-        unnoticed.then(|| {
+        // A node that is no subject has no observer, so it is watched only while it observes
+        // another node. That covers the last node, which observes the one before it, as long as
+        // that one keeps running.
+        let has_unobserved = (1..u64::from(bounds.nodes)).contains(&subjects);
+        let is_only_last_unobserved = subjects >= u64::from(bounds.nodes.saturating_sub(1));
+        let may_several_stop = bounds.get(Limit::Halts) > 1;
+        let may_go_unnoticed = has_unobserved && (!is_only_last_unobserved || may_several_stop);
+        may_go_unnoticed.then(|| {
             "expected all nodes to be observed (subjects=0), or all but one if one may stop: \
              otherwise, a stopped node could go unnoticed"
                 .to_owned()
         })
     }
 
-    /// Returns deadlines that grow with the number of stopped nodes. A node may choose each of them
-    /// as its observer before it finds a running one.
+    /// Returns deadlines that grow with the number of stopped nodes. A subject may choose each of
+    /// them as its observer before it finds a running one, and has to wait for a timeout each time.
     fn promise(bounds: &Bounds) -> Deadlines {
         let timing = Timing::from_bounds::<Self>(bounds);
         let others = bounds.nodes.saturating_sub(1);
         let halts = bounds.get(Limit::Halts);
-        // A simulation does not count stops, so all nodes but one may stop.
+        // A simulation stops nodes although its bound on stops is 0. So for that value, assume that
+        // all nodes but one may stop.
         let stopped = if halts == 0 { others } else { halts };
-        // A suspicion from a restarted node takes one more turn, in which the others poll the
-        // suspect themselves. If all other nodes may stop, `stopped` already counts a turn for each
-        // of them.
-        let second_hand = u8::from(bounds.get(Limit::Crashes) > 0 && stopped < others);
-        let taken = u64::from(stopped + second_hand);
-        let patience = setting_of::<Self>(bounds, &TIMEOUT) + timing.period;
+        // The others cannot trust a suspicion from a restarted node, whose knowledge is old. They
+        // poll the suspect themselves, which takes one more timeout. If all other nodes may stop,
+        // `stopped` already counts a timeout for each of them.
+        let for_restart = u8::from(bounds.get(Limit::Crashes) > 0 && stopped < others);
+        let timeouts = u64::from(stopped + for_restart);
+        // A node notices an expired timeout only at its next heartbeat.
+        let per_timeout = setting_of::<Self>(bounds, &TIMEOUT) + timing.period;
         Deadlines {
-            detects: taken * patience + 2 * timing.clock_lead(),
+            // Two messages add to that: the stopped node's last one, and the report of the
+            // suspicion.
+            detects: timeouts * per_timeout + 2 * timing.clock_lead(),
+            // Stops are noticed one after another, so the deadline counts from the last.
             in_turn: true,
-            settles: taken * patience + observer_silence(timing),
+            settles: timeouts * per_timeout + observer_silence(timing),
             mistakes: 0,
         }
     }
@@ -381,6 +413,8 @@ impl Detector for Observer {
                     let observes = |(id, it): (NodeId, &Observer)| {
                         !cluster.is_halted(id) && it.subjects().any(|subject| subject == node)
                     };
+                    // A node's epoch begins at 0, and grows when it changes its observer or refutes
+                    // a suspicion.
                     machine.epoch() > 0 && observer.is_some_and(observes)
                 })
             },

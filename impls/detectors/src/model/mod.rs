@@ -3,7 +3,7 @@
 //! | `--set` | meaning |
 //! |---|---|
 //! | `period` | a node sends its next heartbeat exactly when its clock has advanced this much |
-//! | `delay` | a message arrives before the receiver's clock is this far beyond the sender's at the sending |
+//! | `delay` | the longest time that a message takes, from the sender's clock to the receiver's |
 //! | `stable-from` | both bounds hold from this time on, by every clock; before it, only loss is excluded |
 //!
 //! For example, with a `delay` of 2, a message that is sent at 5 by the sender's clock arrives by 7
@@ -75,7 +75,8 @@ pub trait Detector: DetectorState {
     /// The configuration of a node.
     fn config(node: NodeId, bounds: &Bounds, bug: Option<Wrong>) -> Self::Config;
 
-    /// Selects a seeded bug that has no variant of [`Wrong`].
+    /// Turns on the seeded bug of this name, if it was added after the enum [`Wrong`] was released,
+    /// and so has no variant there.
     #[doc(hidden)]
     fn seed_later_bug(config: &mut Self::Config, name: &str) {
         let _ = (config, name);
@@ -90,8 +91,8 @@ pub trait Detector: DetectorState {
         true
     }
 
-    /// The values of settings that a simulation chooses from at random for each seed. A repeated
-    /// value is more likely.
+    /// The values of settings that a simulation chooses from at random for each of its executions.
+    /// A repeated value is more likely.
     fn draws() -> &'static [(&'static str, &'static [u8])];
 
     /// The goals that are specific to this detector.
@@ -159,15 +160,18 @@ impl Timing {
         }
     }
 
-    /// Returns how far a receiver's clock may be beyond the sender's when a message arrives. If it
-    /// was already further ahead than `delay` at the sending, the message arrives before the clock
-    /// advances.
+    /// Returns how far the receiver's clock at a message's arrival may be beyond the sender's clock
+    /// at its sending. That is normally `delay`. But even a message that takes no time finds a
+    /// clock that may be `drift` ahead.
     pub(crate) fn clock_lead(self) -> u64 {
         self.delay.max(self.drift)
     }
 
-    /// Returns the longest silence between two messages of a peer that sends every period. It
-    /// occurs if the first message arrives while the receiver's clock is behind.
+    /// Returns the longest silence between two messages of a peer that sends every period.
+    ///
+    /// With a period, a delay and a drift of 1, it is 3. A heartbeat that is sent at 5 arrives at
+    /// once, at a receiver whose clock is behind and shows 4. The next heartbeat is sent at 6, and
+    /// arrives when that clock shows 7.
     pub(crate) fn longest_silence(self) -> u64 {
         self.period + self.clock_lead() + self.drift
     }
@@ -189,7 +193,8 @@ pub struct Ghost {
     /// The time of each node's last restart, by its own clock.
     restarted: Map<NodeId, u64>,
     /// The number of times that a node began to suspect another since the timing bounds began to
-    /// hold. Counting stops just above the allowed number.
+    /// hold. This includes right suspicions, but the properties read it only for peers that are
+    /// running. Counting stops just above the allowed number, to keep the states few.
     mistakes: Map<(NodeId, NodeId), u8>,
     /// True if any suspicion was withdrawn.
     withdrawn: bool,
@@ -221,9 +226,11 @@ impl<D: Detector> DetectorSystem<D> {
             match (before.is_suspected(peer), after.is_suspected(peer)) {
                 (true, false) if !ghost.withdrawn => ghost.withdrawn = true,
                 (false, true) if clock >= self.stable_from(ghost, &[node, peer]) => {
-                    let most = self.deadlines.mistakes;
-                    let known = ghost.mistakes.get(&(node, peer)).copied();
-                    if most > 0 && known.unwrap_or_default() <= most {
+                    let allowed = self.deadlines.mistakes;
+                    let count = ghost.mistakes.get(&(node, peer)).copied();
+                    // The count only serves to excuse suspicions. If none is allowed, there is
+                    // nothing to count.
+                    if allowed > 0 && count.unwrap_or_default() <= allowed {
                         *ghost.mistakes.get_or_insert_with((node, peer), || 0) += 1;
                     }
                 }
@@ -307,8 +314,8 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
 
     fn is_due(&self, cluster: &Cluster<Self>, node: NodeId, _: Beat) -> bool {
         // `believed` returns the node's state in memory, even while its outputs wait for its disk.
-        let beaten = cluster.believed(node).beaten();
-        cluster.clock(node).0 >= beaten + self.timing.period
+        let last_heartbeat = cluster.believed(node).beaten();
+        cluster.clock(node).0 >= last_heartbeat + self.timing.period
     }
 
     fn observe(
@@ -352,14 +359,18 @@ impl<D: Detector> ModelSystem for DetectorSystem<D> {
         }
     }
 
-    /// Requires progress if any node of the core is running, because a single node can report its
-    /// suspicions.
+    /// Returns whether clients must be served once the faults of a simulation have ended. `core`
+    /// has the nodes that are then connected to each other. A single running one is enough, because
+    /// it can report its suspicions by itself.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         core.iter().any(|node| !cluster.is_halted(*node))
     }
 
-    /// Checks that every watcher suspects the stopped nodes. A seed often ends before the deadline
-    /// for the last stop, and this check lets it go on until then.
+    /// Checks that every watcher suspects the stopped nodes.
+    ///
+    /// A simulation's faults often end before the deadline for the last stop, so that the deadline
+    /// would never be tested. But the simulation keeps running until this check passes, or its time
+    /// is up.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         // Time advances only with every node that has not stopped, so all of them must be in the
         // core.

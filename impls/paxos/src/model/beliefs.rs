@@ -1,24 +1,33 @@
-//! Properties that check that a node's beliefs about other nodes are true. A false belief shows
-//! many steps before it does harm.
+//! Properties of Multi-Paxos that check a node's *beliefs* about other nodes, such as "n2 has
+//! accepted my proposal for slot 4". A false belief shows many steps before it does harm, so these
+//! properties find a bug in a smaller search.
 //!
-//! A belief is compared with the other node's disk, since it must survive that node's restart. The
-//! table lists the fields of `Paxos` and of its roles that hold beliefs. The middle column says how
-//! each field is protected from a late message of an earlier ballot. A restart of the believing
-//! node clears every field, except `promised` and `granted`.
+//! A belief is compared with the other node's disk, since it must survive that node's restart. This
+//! file checks the following fields of `Paxos` and its roles:
 //!
-//! | field | a reply of an earlier ballot | property |
+//! | property | field | belief |
 //! |---|---|---|
-//! | `promised`, `leader` | is refused | Known Ballots Are True |
-//! | `seen_round` | counts only above the own promise | Known Ballots Are True |
-//! | `promised_by`, `reported`, `compacted`, `recovered` | is ignored | Counted Promises Are True |
-//! | `accepted_by`, `heard` | is ignored | Counted Acceptances Are True |
-//! | `leases`, and the other node's `granted` | is ignored | Counted Leases Are True |
-//! | `carried_lease` | cannot change it | One Lease at a Time |
-//! | `has_lost_quorum` | cannot change it | A Connected Majority Takes Writes, in seeds |
-//! | `decided` | is refused | Integrity, State Machine Safety |
-//! | `arriving`, `lent` | is used: a snapshot is the same in all ballots | Snapshot Integrity |
+//! | Known Ballots Are True | `promised`, `leader` | this ballot has begun, and this node leads it |
+//! | | `seen_round` | some node has promised this round |
+//! | Counted Promises Are True | `promised_by`, `reported` | these nodes have promised my ballot, and had accepted these values |
+//! | | `compacted` | this node has a snapshot up to this slot |
+//! | | `recovered` | no earlier ballot has chosen a slot after this one |
+//! | Counted Acceptances Are True | `accepted_by` | these nodes have accepted my proposal for this slot |
+//! | | `heard` | these nodes follow my ballot |
+//! | Counted Leases Are True | `leases` | these nodes are bound by my lease until these times |
 //!
-//! "In seeds" means that only simulations check that property.
+//! The usual cause of a false belief is a late message of an earlier ballot. So a node refuses such
+//! proposals and heartbeats, and ignores such replies. It takes a round into `seen_round` only if
+//! that is above its own promise. Only chunks of snapshots count from any ballot, because a
+//! snapshot is the same in all. A restart clears every belief but `promised`, and the node stays
+//! bound by its own grant of a lease.
+//!
+//! Other properties cover the remaining beliefs:
+//!
+//! - the lease of an earlier ballot (`carried_lease`): One Lease at a Time;
+//! - a lost quorum (`has_lost_quorum`): A Connected Majority Takes Writes, only in simulations;
+//! - the decided slots (`decided`): Integrity and State Machine Safety;
+//! - snapshots in transfer (`arriving`, `lent`): Snapshot Integrity.
 //!
 //! Two beliefs that Raft has do not exist here. The sender of a snapshot keeps no count of its
 //! chunks. And a read needs no confirming heartbeats: it takes a slot, or relies on the lease.
@@ -69,8 +78,11 @@ pub(super) fn properties() -> [Property<PaxosSystem>; 4] {
     ]
 }
 
-/// Returns the running nodes that have no outputs waiting. A node that has stopped for good acts on
-/// no belief, and its clock stands still.
+/// Returns the nodes whose beliefs count.
+///
+/// A node that has stopped for good acts on no belief, and its clock stands still. `shown` also
+/// leaves out a node whose outputs still wait for its disk. No other node has seen that state, and
+/// a crash could undo it.
 fn believers(cluster: &Nodes) -> impl Iterator<Item = (NodeId, &Paxos)> {
     cluster
         .running()
@@ -160,8 +172,8 @@ fn reports_are_true(cluster: &Nodes, node: &Paxos, preparing: &PrepareState) -> 
 }
 
 /// Checks that a quorum has promised the leader's ballot, and that no earlier ballot has chosen a
-/// slot that the leader considers free. A leader has forgotten the single promises, and keeps only
-/// its conclusions from them.
+/// slot that the leader considers free. The *ghost* is the model's record of all votes. A leader
+/// has forgotten the single promises, and keeps only its conclusions from them.
 fn phase_one_is_over(
     system: &PaxosSystem,
     cluster: &Nodes,
@@ -216,11 +228,15 @@ fn leases_are_true(system: &PaxosSystem, cluster: &Nodes) -> Judgement {
         for (&granter, &until) in leadership.leases.iter() {
             has_joined(cluster, granter, node.promised)?;
 
-            // Skip the grants that the leader no longer trusts. Check the others against the
-            // granting node's memory (`believed`) and its disk (`durable`).
-            let wrong = if cluster.clock(id).0 + margin(length) >= until {
+            // The leader stops trusting a grant early, by a margin for the drift of the clocks.
+            let is_trusted = cluster.clock(id).0 + margin(length) < until;
+            if !is_trusted {
                 continue;
-            } else if cluster.believed(granter).granted <= cluster.clock(granter) {
+            }
+
+            // The granter must be bound in its memory (`believed`). Its disk must have the lease's
+            // length, because a restarted node stays bound for that long.
+            let wrong = if cluster.believed(granter).granted <= cluster.clock(granter) {
                 "is no longer bound"
             } else if cluster.durable(granter).lease.0 < length {
                 "does not have its length on disk"

@@ -1,5 +1,21 @@
-//! The model of Multi-Paxos: its settings, clients, properties and searches, for the model checker
-//! and the simulator.
+//! The model of Multi-Paxos, for `tribunal check paxos` and `tribunal simulate paxos`.
+//! `PaxosSystem` turns the bounds and settings of a search into a configuration for each node, and
+//! a plan for the clients. Its implementation of `ModelSystem` mostly forwards to these modules:
+//!
+//! | module | has |
+//! |---|---|
+//! | `properties`, `steps` | the safety properties of states and of single steps, and the goals |
+//! | `beliefs` | properties that compare what a node believes of others with their disks |
+//! | `liveness` | the properties of progress |
+//! | `ghost` | the *ghost*: a record of all proposals, votes and decisions, which only the properties read |
+//! | `profiles`, `prefixes` | the predefined searches, and the prefixes from which they start |
+//! | `features` | the ingredients of further searches, which a check generates |
+//! | `dead_messages` | the messages that a search may drop, because their receiver will always ignore them |
+//! | `describe`, `card` | the texts for counterexamples, and the pictures for `tribunal explore` |
+//!
+//! The replicated store holds keys, and client *sessions*, by which it recognises retries. Each key
+//! and each session is one *part* of a snapshot. `register` has the clients, which Raft and Zab
+//! share: they read and write one key.
 
 mod beliefs;
 mod card;
@@ -46,9 +62,10 @@ pub struct PaxosSystem {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Command>,
-    /// The commands of extra clients. The setting `limit` lowers the thresholds for large stores
-    /// and long queues, and adds clients that write further keys to reach them.
-    further: Vec<Command>,
+    /// The commands of extra clients, which write other keys. They exist only with the setting
+    /// `limit` (`LIMIT`, read by `LowLimits`). That setting lowers a server's thresholds for large
+    /// stores, long messages and full queues, so that a small search reaches them.
+    of_extra_clients: Vec<Command>,
 }
 
 settings! {
@@ -86,12 +103,12 @@ impl PaxosSystem {
     /// Returns whether the properties about nodes' beliefs (the module `beliefs`) are checked only
     /// on request. A seeded bug should violate the property that `BUGS` lists for it, and a false
     /// belief would end the search before that.
-    fn waits_for_harm(&self) -> bool {
+    fn skips_beliefs(&self) -> bool {
         self.configs[0].bug.is_some()
     }
 
     fn is_requested(&self, command: &Command) -> bool {
-        self.requested.contains(command) || self.further.contains(command)
+        self.requested.contains(command) || self.of_extra_clients.contains(command)
     }
 
     fn config_of(&self, node: NodeId) -> &Config {
@@ -107,10 +124,13 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
         _ => u64::from(set(&SHORTER)),
     };
     let low = LowLimits::of(bounds, SETTINGS);
-    // The released `Config` cannot get new fields. So the upper bits of `compact_keep` carry the
-    // lowered thresholds of the setting `limit`, and the seeded bugs that were added later
-    // (`LaterBug`).
+
+    // The released `Config` cannot get new fields. So two options travel in the unused upper bits
+    // of `compact_keep`, where `mark` puts them: the lowered thresholds, and a seeded bug that has
+    // no variant of `Wrong`.
     let keep = low.limits.mark(set(&KEEP).into());
+    let compact_keep = LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep));
+
     let usual = Config::new(node, quorums.clone());
     Config {
         window: u64::from(set(&WINDOW)),
@@ -119,7 +139,7 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
         check_quorum: set(&CHECK_QUORUM) > 0,
         lease: given(&LEASE).map(|length| length - shorter),
         compact_after: given(&COMPACT_AFTER),
-        compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
+        compact_keep,
         sessions_max: low.sessions_max(usual.sessions_max),
         sessions_founding: founding_sessions(bounds),
         bug: bug.and_then(Wrong::named),
@@ -127,12 +147,15 @@ fn new_config(bounds: &Bounds, bug: Option<&str>, quorums: &Quorums, node: NodeI
     }
 }
 
-/// Returns the number of sessions that are open from the start. `chunk=0` needs at least one:
-/// without a session, a snapshot of the one key has a single part.
+/// Returns the number of sessions that are open from the start, which spares the clients the steps
+/// to open them. `chunk=0` needs at least one, even if no client uses it. Otherwise a snapshot of
+/// the one key would have a single part, and fit into one message.
 fn founding_sessions(bounds: &Bounds) -> u64 {
     let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
-    let further = LowLimits::of(bounds, SETTINGS).founding_sessions();
-    register::sessions_used(bounds).max(least).max(further)
+    let of_extra_clients = LowLimits::of(bounds, SETTINGS).founding_sessions();
+    register::sessions_used(bounds)
+        .max(least)
+        .max(of_extra_clients)
 }
 
 fn plan_of(bounds: &Bounds) -> Vec<ClientOp<Operation>> {
@@ -188,6 +211,7 @@ impl ModelSystem for PaxosSystem {
     const GENERATED_STATES: Option<u64> = Some(7_500_000);
     const UNSEARCHED: Option<&'static str> =
         Some("reads of a second key, retries after the end of a session, batches above 2");
+    /// Every hundredth execution of a simulation is long, with about 200 operations.
     const HAS_LONG_SEEDS: bool = true;
 
     fn default_bounds() -> Bounds {
@@ -205,6 +229,8 @@ impl ModelSystem for PaxosSystem {
         profiles::profiles()
     }
 
+    /// Returns the lowest bounds with which a property can fail. Below them, the report marks it as
+    /// not tested.
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
@@ -214,6 +240,7 @@ impl ModelSystem for PaxosSystem {
         }
     }
 
+    /// Describes the states in which a property is not checked, for the report.
     fn exemption(property: &str) -> Option<&'static str> {
         liveness::exemption(property)
     }
@@ -231,6 +258,7 @@ impl ModelSystem for PaxosSystem {
         features::features()
     }
 
+    /// Returns whether a feature of a generated search has had an effect in this state.
     fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
         cluster
             .nodes()
@@ -270,7 +298,7 @@ impl ModelSystem for PaxosSystem {
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
         let calls = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
-        let further = LowLimits::of(bounds, SETTINGS).calls().into_iter();
+        let of_extra_clients = LowLimits::of(bounds, SETTINGS).calls().into_iter();
         let quorums = quorums(bounds).expect("bounds that are not refused");
         let config = |id| new_config(bounds, bug, &quorums, NodeId(id));
         PaxosSystem {
@@ -279,7 +307,9 @@ impl ModelSystem for PaxosSystem {
             quorums,
             first_store: Store::new(founding_sessions(bounds)),
             requested: calls.map(Command::Call).collect(),
-            further: further.map(|(call, _)| Command::Call(call)).collect(),
+            of_extra_clients: of_extra_clients
+                .map(|(call, _)| Command::Call(call))
+                .collect(),
         }
     }
 
@@ -295,6 +325,7 @@ impl ModelSystem for PaxosSystem {
         plan_of(&self.bounds)
     }
 
+    /// Takes a simulation's random operation as entry `index` of the clients' plan.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Operation> {
         let operation = register::adopt(drawn)?;
         let call = register::logged_call(&self.bounds, index, &operation);
@@ -310,6 +341,7 @@ impl ModelSystem for PaxosSystem {
         }
     }
 
+    /// Returns the requests of an operator, whose responses are not checked.
     fn administration(&self) -> Vec<Administration<Paxos>> {
         let mut requests = vec![Administration {
             limit: Limit::Compactions,
@@ -331,6 +363,7 @@ impl ModelSystem for PaxosSystem {
         }
     }
 
+    /// Updates the ghost after an event of a node. `Draft` is a copy-on-write reference to it.
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
@@ -354,7 +387,7 @@ impl ModelSystem for PaxosSystem {
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut all = properties::properties();
-        if !self.waits_for_harm() {
+        if !self.skips_beliefs() {
             all.extend(beliefs::properties());
         }
         all.extend(liveness::properties());
@@ -370,7 +403,7 @@ impl ModelSystem for PaxosSystem {
     /// Returns the properties that are checked only on request.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         let mut all = vec![liveness::left_behind()];
-        if self.waits_for_harm() {
+        if self.skips_beliefs() {
             all.extend(beliefs::properties());
         }
         all
@@ -380,11 +413,14 @@ impl ModelSystem for PaxosSystem {
         properties::goals(self)
     }
 
+    /// Returns whether the receiver will ignore this message forever.
     fn is_dead_at(&self, message: &Message, receiver: &Paxos, durable: &Durable) -> bool {
         // The settings that matter here are the same on all nodes.
         dead_messages::is_dead(&self.configs[0], message, receiver, durable)
     }
 
+    /// Returns the values from which a simulation chooses each setting at random. A repeated value
+    /// is more likely.
     fn draws() -> SeedParams {
         SeedParams {
             settings: &[
@@ -409,20 +445,27 @@ impl ModelSystem for PaxosSystem {
         self.quorums.is_quorum(Phase::One, &core) && self.quorums.is_quorum(Phase::Two, &core)
     }
 
-    /// A leader that does not check its quorum renews its lease with any node that it reaches. So
-    /// this needs `check-quorum`, or no leases.
+    /// Returns whether a connected majority must take writes while other nodes keep some of their
+    /// links.
+    ///
+    /// That needs `check-quorum`, or no leases. Otherwise a leader that reaches only one node of
+    /// the majority can decide nothing, but keeps renewing its lease with that node. The node then
+    /// promises no other ballot, so the majority cannot elect a leader.
     fn survives_partial_partitions(&self) -> bool {
         self.setting(&CHECK_QUORUM) > 0 || self.setting(&LEASE) == 0
     }
 
+    /// Returns the longest time for which a correct node may wait by its clock.
     fn longest_wait(&self) -> u64 {
         self.setting(&LEASE).into()
     }
 
+    /// Checks at the end of a simulation that the nodes in `core` have caught up.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         register::left_behind(self, cluster, core, self.setting(&CHECK_QUORUM) > 0)
     }
 
+    /// Returns the part of a node's state that may grow while clients repeat their operations.
     fn growth(&self, _: &[Operation]) -> Growth {
         register::growth(self.setting(&COMPACT_AFTER))
     }

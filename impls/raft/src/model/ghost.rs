@@ -1,5 +1,13 @@
-//! The *ghost*: the history of a Raft cluster that its current state does not show. The model
-//! updates it after each event of a node, and the properties read it.
+//! The *ghost* of Raft's model: a record of past events that the nodes themselves forget.
+//!
+//! Some properties cannot be checked on the nodes of a single state. For example, two nodes may
+//! have led the same term at different times. So each state of a search also has a `Ghost`. The
+//! model checker calls `observe` for each event of a node, which updates the ghost, and checks
+//! Election Safety, State Machine Safety, Snapshot Integrity and One Vote a Term. Other properties
+//! and goals only read the ghost.
+//!
+//! The type parameter `A: Scope` says whether all of Raft is checked, or only its elections. §n
+//! cites the Raft paper.
 
 use crate::roster::{roster_in, to_part};
 use crate::{Command, Entry, Head, Membership, Message, Position, Raft, Snapshot};
@@ -16,16 +24,20 @@ pub struct Ghost {
     /// The terms whose leader crashed before any of its entries was committed in a later term. The
     /// goal "a crashed leader's entry survives" needs them.
     pub fallen: Set<u64>,
-    /// The terms whose leader told another node to start an election.
+    /// The terms whose leader told another node to start an election, in a leadership transfer. The
+    /// goal "a leader makes way" needs them.
     pub made_way: Set<u64>,
     /// The committed entries, by index.
     pub committed: Map<u64, CommittedEntry>,
-    /// The commit index when a client last received a result.
+    /// The commit index when a client last received a result. Durability of Acknowledged Writes
+    /// checks that the entries up to here are durable.
     pub acknowledged: u64,
     /// The vote of each node in each term; empty if votes are not checked
     /// ([`Scope::JUDGES_VOTES`]).
     pub votes: Map<(u64, NodeId), NodeId>,
-    /// The term and the number of the latest round of reads that each node has answered.
+    /// The latest `(term, round)` that each node has replied to. Before it answers reads, a leader
+    /// sends a numbered *round* of heartbeats, and waits for a majority to repeat the number.
+    /// Confirmed Rounds Are True checks that a leader counts only replies that were really sent.
     pub answered_rounds: Map<NodeId, (u64, u64)>,
 }
 
@@ -51,7 +63,8 @@ impl Ghost {
             membership: Membership::of_voters(&config.voters),
             ..Head::default()
         };
-        // The latest list of the added nodes' addresses, which is a snapshot's last part.
+        // The *roster* has the addresses of the nodes that were added. An entry can replace it, and
+        // a snapshot has the latest one as its last part.
         let mut roster = None;
         for index in 1..=last {
             let entry = &self.committed.get(&index)?.entry;
@@ -98,42 +111,46 @@ pub struct CommittedEntry {
 }
 
 /// Updates the ghost with one event of a node, and adds any violations to `broken`.
+///
+/// A `Draft` is a copy-on-write reference. Any write makes the search copy the ghost, so this
+/// module writes only if a value changes.
 pub(super) fn observe<A: Scope>(
     system: &RaftModel<A>,
     ghost: &mut Draft<'_, Ghost>,
-    seen: NodeEvent<'_, Raft>,
+    event: NodeEvent<'_, Raft>,
     broken: &mut Vec<Violation>,
 ) {
-    if seen.shows_nothing_new() {
+    if event.shows_nothing_new() {
         return;
     }
 
-    let judges_votes = A::JUDGES_VOTES || system.is_election_only;
-    let mut judge = |property, judgement: Judgement| {
+    let checks_votes = system.checks_votes();
+    let mut report = |property, judgement: Judgement| {
         if let Err(why) = judgement {
             broken.push(Violation::new(property, why));
         }
     };
-    match seen {
+    match event {
+        // The node has taken a step, and none of its outputs still waits for its disk. `before` is
+        // its state before that step. It is `None` at a start, and after a wait for the disk.
         NodeEvent::Shown {
             node,
             before,
             after,
             ..
         } => {
-            judge("Election Safety", record_leader(ghost, node, after));
+            report("Election Safety", record_leader(ghost, node, after));
             let commits = record_commits(ghost, node, before, after);
-            judge("State Machine Safety", commits);
+            report("State Machine Safety", commits);
             let snapshot = check_snapshot(system, ghost, node, before, after);
-            judge("Snapshot Integrity", snapshot);
+            report("Snapshot Integrity", snapshot);
         }
-        // A failed cas or a read also reveals what was committed.
+        // Every result counts, because even a failed cas or a read reveals what was committed.
         NodeEvent::Answered {
             outcome: Outcome::Ok(_),
             ..
         } => {
             let commit = ghost.commit();
-            // Here and below, write only on a change: a write makes the search copy the ghost.
             if ghost.acknowledged < commit {
                 ghost.acknowledged = commit;
             }
@@ -162,13 +179,14 @@ pub(super) fn observe<A: Scope>(
                 Message::AppendReply { term, round, .. } | Message::InstallReply { term, round, .. },
             ..
         } => {
+            // Round 0 confirms no reads.
             let answered = (*term, *round);
             if *round > 0 && ghost.answered_rounds.get(&from) < Some(&answered) {
                 ghost.answered_rounds.insert(from, answered);
             }
         }
-        NodeEvent::Sent { from, to, message } if judges_votes => {
-            judge("One Vote a Term", record_vote(ghost, from, to, message));
+        NodeEvent::Sent { from, to, message } if checks_votes => {
+            report("One Vote a Term", record_vote(ghost, from, to, message));
         }
         NodeEvent::Persisted { .. } | NodeEvent::Sent { .. } | NodeEvent::Answered { .. } => {}
     }
@@ -223,32 +241,23 @@ fn record_commits(
     before: Option<&Raft>,
     after: &Raft,
 ) -> Judgement {
+    // The base is the last entry that a compaction has deleted. One step can commit entries and
+    // delete them. They are then still in the log from before the step, provided that it has the
+    // new base.
     let base = after.log().base();
-    // Entries that were committed and compacted in one step are in the previous log.
-    let dropped = before.map(Raft::log).filter(|log| log.holds(base));
-    let first = dropped.map_or(base.index, |log| log.base().index) + 1;
-    // If the log is unchanged, the earlier commits are already recorded.
-    let unchanged = before.filter(|before| before.log() == after.log());
-    let first = first.max(unchanged.map_or(0, |before| before.commit() + 1));
+    let previous_log = before.map(Raft::log).filter(|log| log.holds(base));
+    let first_available = previous_log.map_or(base.index, |log| log.base().index) + 1;
 
-    // Skip the entries that the ghost already has, which is most of them. Walking both lists is
-    // faster than looking each entry up.
-    let known = ghost.committed.range(first..=after.commit());
-    let own = after
-        .log()
-        .indexed()
-        .skip_while(|(index, _)| *index < first);
-    let pairs = known.zip(own);
-    let same = pairs.take_while(|((index, known), own)| (**index, &known.entry) == *own);
-    // Also require consecutive indices from `first`, because both lists may begin later.
-    let same = same
-        .zip(first..)
-        .take_while(|((_, (index, _)), next)| index == next);
-    let first = first + same.count() as u64;
+    // If the log is unchanged, the node's earlier commits are already checked.
+    let with_same_log = before.filter(|before| before.log() == after.log());
+    let first_unchecked = first_available.max(with_same_log.map_or(0, |it| it.commit() + 1));
+
+    // Skip the entries that the ghost already has, which is most of them.
+    let first_new = first_unchecked + count_recorded(ghost, after, first_unchecked);
 
     // Compare the remaining entries with the ghost's, and record the new ones.
-    for index in first..=after.commit() {
-        let entry = match dropped {
+    for index in first_new..=after.commit() {
+        let entry = match previous_log {
             Some(log) if index <= base.index => log.get(index),
             _ => after.log().get(index),
         };
@@ -275,6 +284,23 @@ fn record_commits(
     Ok(())
 }
 
+/// Counts the consecutive committed entries of `node`, from the index `first` on, that the ghost
+/// has already recorded. Walking both lists in step is faster than looking each entry up.
+fn count_recorded(ghost: &Ghost, node: &Raft, first: u64) -> u64 {
+    let recorded = ghost.committed.range(first..=node.commit());
+    let in_log = node.log().indexed().skip_while(|(index, _)| *index < first);
+    let equal = recorded
+        .zip(in_log)
+        .take_while(|((index, recorded), in_log)| (**index, &recorded.entry) == *in_log);
+
+    // Both lists may begin after `first`, so also compare each index with the expected one.
+    let indexes = equal.map(|(_, (index, _))| index);
+    let consecutive = indexes
+        .zip(first..)
+        .take_while(|(index, expected)| index == expected);
+    consecutive.count() as u64
+}
+
 /// Snapshot Integrity: a snapshot contains all commits up to its end, and no gap follows it (§7).
 fn check_snapshot<A: Scope>(
     system: &RaftModel<A>,
@@ -287,9 +313,13 @@ fn check_snapshot<A: Scope>(
     let last = snapshot.head.last;
     // Replaying the commits is slow, so do it only for a snapshot that has just changed.
     let differs = || {
-        let is_known = before.is_some_and(|before| before.snapshot() == snapshot);
-        let made = || ghost.expected_snapshot(last.index, system);
-        last.index > 0 && !is_known && made().is_some_and(|made| made != *snapshot)
+        let is_unchanged = before.is_some_and(|before| before.snapshot() == snapshot);
+        // Index 0 means that the node has no snapshot.
+        if last.index == 0 || is_unchanged {
+            return false;
+        }
+        let expected = ghost.expected_snapshot(last.index, system);
+        expected.is_some_and(|expected| expected != *snapshot)
     };
     let wrong = if base.index > last.index {
         "its log begins later"

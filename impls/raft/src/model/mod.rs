@@ -1,12 +1,31 @@
-//! Raft as a system for the model checker and the simulator: a bounded cluster with its settings,
-//! clients, properties and searches.
+//! Raft as a system for `tribunal check` and `tribunal simulate`.
 //!
-//! The shared setting `LIMIT` lowers the thresholds for large stores and long queues, so that a
-//! small search reaches them.
+//! The model checker supplies the network, the disks and the faults. `RaftModel` supplies the rest,
+//! by implementing `ModelSystem`: the nodes' configurations, the requests of clients and operators,
+//! the properties, and the searches.
 //!
-//! The *scope* `A` is `Whole` or `Elections`. Most of this file implements `ModelSystem`, whose
-//! documentation explains each item. A *feature* is a kind of event or a setting. A default check
-//! generates searches by adding features to small *bases*.
+//! # Two systems
+//!
+//! `raft` is all of Raft. `raft-election` is the same state machine without clients, and with only
+//! the properties of elections. The type parameter `A`, the *scope*, supplies the name, bounds and
+//! properties of each. The search is generic and slow to compile. So before it searches, a model of
+//! the elections is converted to the type of the whole system. That makes three cases:
+//!
+//! | model | type | `is_converted` | checks |
+//! |---|---|---|---|
+//! | `raft` | `RaftModel<Whole>` | false | everything |
+//! | `raft-election`, as it is created | `RaftModel<Elections>` | false | only elections |
+//! | `raft-election`, as it is searched | `RaftModel<Whole>` | true | only elections |
+//!
+//! # Which properties are checked
+//!
+//! A search ends at its first violation. With a seeded bug, that should be a violation of the
+//! property that the bug is known to break. So two groups of properties, which could fail earlier,
+//! are then checked only if `--property` names them:
+//!
+//! - the properties that compare a node's *beliefs* about other nodes with the truth
+//!   (`checks_beliefs`);
+//! - liveness (`checks_liveness`).
 
 mod addresses;
 mod beliefs;
@@ -52,15 +71,14 @@ use tribunal_search::system::{
 #[derive(Clone, Debug)]
 pub struct RaftModel<A: Scope> {
     bounds: Bounds,
-    /// The configuration of n1. The other nodes differ only in their names, and in that spares know
-    /// no voters.
+    /// The configuration of n1. The other nodes differ only in their names. The exception is a
+    /// *spare*, which starts outside the cluster, and knows no voters.
     config: Config,
     /// The store before the first entry.
     first_store: Store,
-    /// True if this model was converted from the scope `Elections`, and so checks only elections
-    /// although `A` is `Whole`. False in a `RaftModel<Elections>`; `checks_only_elections` covers
-    /// both cases.
-    is_election_only: bool,
+    /// True if this model was converted from the scope `Elections`. It then checks only elections,
+    /// although `A` is `Whole`.
+    is_converted: bool,
     scope: PhantomData<A>,
 }
 
@@ -69,18 +87,25 @@ pub type RaftSystem = RaftModel<Whole>;
 /// Raft's elections.
 pub type RaftElectionSystem = RaftModel<Elections>;
 
-/// Converts the checks of elections into the type of the whole system, so that the search is
+/// Converts a model of the elections to the type of the whole system, so that the search is
 /// compiled only once for both. The seeded bug comes along in `config`.
 impl From<RaftElectionSystem> for RaftSystem {
     fn from(elections: RaftElectionSystem) -> Self {
         RaftModel {
             config: elections.config,
-            is_election_only: true,
+            is_converted: true,
             ..Self::new(&elections.bounds, None)
         }
     }
 }
 
+// Each row has a setting's name, its default, its range and its description.
+//
+// `ADDRESSES`: an operator who adds a spare may mistype its address. With 2, the model tries both
+// the right address and a wrong one.
+//
+// `LIMIT` is shared with other systems. It lowers a server's thresholds for large stores and long
+// queues, so that a small search reaches them.
 settings! {
     const SETTINGS = [
         PRE_VOTE = "pre-vote", 0 in 0..=1:
@@ -115,26 +140,33 @@ impl<A: Scope> RaftModel<A> {
         (1..=self.bounds.nodes).map(NodeId)
     }
 
+    /// Returns whether this is a model of `raft-election`, converted or not.
     fn checks_only_elections(&self) -> bool {
         // The only scope that is a part of another system is `Elections`.
-        self.is_election_only || A::PART_OF.is_some()
+        self.is_converted || A::PART_OF.is_some()
     }
 
-    /// Returns whether the properties about nodes' beliefs (the module `beliefs`) are checked only
-    /// on request, which is so with any seeded bug. The bug should violate the property that `BUGS`
-    /// lists for it, and a false belief would end the search before that.
-    fn waits_for_harm(&self) -> bool {
-        self.config.bug.is_some()
+    /// Returns whether the model records each node's votes, and checks them. Only `raft-election`
+    /// does.
+    fn checks_votes(&self) -> bool {
+        A::JUDGES_VOTES || self.is_converted
     }
 
-    /// Returns whether liveness is checked by default. With a safety bug, it is checked only on
-    /// request, so that it does not end the search before the bug does its harm.
-    fn judges_liveness(&self) -> bool {
-        !self.checks_only_elections() && !self.has_bug_of_safety()
+    /// Returns whether the properties about beliefs are checked by default. They are, unless a
+    /// seeded bug of the enum `Wrong` is on. They stay on with the few newer bugs, which are not in
+    /// `config.bug` (see `first_config`).
+    fn checks_beliefs(&self) -> bool {
+        self.config.bug.is_none()
     }
 
-    /// Returns whether the seeded bug is listed as breaking one of the scope's own properties.
-    fn has_bug_of_safety(&self) -> bool {
+    /// Returns whether the liveness properties of the whole system are checked by default.
+    fn checks_liveness(&self) -> bool {
+        !self.checks_only_elections() && !self.has_safety_bug()
+    }
+
+    /// Returns whether the catalogue lists the seeded bug as breaking one of `A::properties`. For
+    /// the whole system, those are the safety properties.
+    fn has_safety_bug(&self) -> bool {
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
         let chosen = A::BUGS.iter().find(is_chosen);
@@ -150,8 +182,8 @@ impl<A: Scope> RaftModel<A> {
         !self.first_voters().contains(&node)
     }
 
-    /// Returns the requests to add a node, with their descriptions. All nodes know the address of a
-    /// founder, so only a spare is added with an address.
+    /// Returns the requests to add a node, with their descriptions. All nodes know the addresses of
+    /// the first members, so only a spare is added with an address.
     fn additions(&self, node: NodeId) -> Vec<(Request, String)> {
         if !self.is_spare(node) {
             let request = Request::Reconfigure(Change::AddLearner(node));
@@ -174,37 +206,40 @@ impl<A: Scope> RaftModel<A> {
 
 /// Returns the configuration of n1 for these bounds and this seeded bug.
 fn first_config(bounds: &Bounds, bug: Option<&str>) -> Config {
-    let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
     // At least one node must be a voter.
-    let spares = set(&SPARES).min(bounds.nodes - 1);
+    let spares = value_of(&SPARES).min(bounds.nodes - 1);
+    let server = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
+    // The effects of the setting `LIMIT`.
     let low = LowLimits::of(bounds, SETTINGS);
-    let usual = Config::new(NodeId(1), (1..=bounds.nodes - spares).map(NodeId));
-    let sessions = register::sessions_used(bounds) + u64::from(set(&SESSIONS));
+    let sessions = register::sessions_used(bounds) + u64::from(value_of(&SESSIONS));
 
-    // The released `Config` cannot get new fields. So the upper bits of `compact_keep` carry the
-    // lowered thresholds, and the seeded bugs that were added later (`LaterBug`). Each call of
-    // `mark` sets some of those bits.
-    //
-    // A server counts silence, and the seeded bug `IGNORES_SILENCE` is the switch that turns that
-    // off. Searches turn it off by default: counting only makes a leader refuse more, and
-    // multiplies the number of states.
-    let mut keep = low.limits.mark(set(&KEEP).into());
-    if set(&COUNT_SILENCE) == 0 {
+    // The public `Config` cannot get new fields. So newer options, such as the lowered thresholds,
+    // go into the upper bits of `compact_keep`. Each call of `mark` below sets some of those bits.
+    let mut keep = low.limits.mark(value_of(&KEEP).into());
+    // A server's leader counts unanswered heartbeats. By default, the model does not: counting only
+    // makes a leader refuse more changes, and multiplies the number of states. `IGNORES_SILENCE`
+    // turns the counting off. It is harmless, although it has the type of a bug.
+    if value_of(&COUNT_SILENCE) == 0 {
         keep = IGNORES_SILENCE.mark(keep);
+    }
+    // A seeded bug that is newer than the public enum `Wrong` has no variant in it.
+    if let Some(later_bug) = LaterBug::named(LATER_BUGS, bug) {
+        keep = later_bug.mark(keep);
     }
 
     Config {
-        pre_vote: set(&PRE_VOTE) > 0,
-        check_quorum: set(&CHECK_QUORUM) > 0,
-        batch_max: set(&BATCH) as usize,
-        chunk_max: set(&CHUNK) as usize,
-        compact_after: Some(set(&COMPACT_AFTER).into()).filter(|after| *after > 0),
-        compact_keep: LaterBug::named(LATER_BUGS, bug).map_or(keep, |bug| bug.mark(keep)),
-        sessions_max: low.sessions_max(usual.sessions_max),
+        pre_vote: value_of(&PRE_VOTE) > 0,
+        check_quorum: value_of(&CHECK_QUORUM) > 0,
+        batch_max: value_of(&BATCH) as usize,
+        chunk_max: value_of(&CHUNK) as usize,
+        compact_after: Some(value_of(&COMPACT_AFTER).into()).filter(|after| *after > 0),
+        compact_keep: keep,
+        sessions_max: low.sessions_max(server.sessions_max),
         // The client sessions that are open from the start.
         sessions_founding: sessions.max(low.founding_sessions()),
         bug: bug.and_then(Wrong::named),
-        ..usual
+        ..server
     }
 }
 
@@ -224,12 +259,13 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
 
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
+    /// Promises that no property notices the shortcuts by which a search skips redundant states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
     const GENERATED_STATES: Option<u64> = Some(features::BUDGET);
     const UNSEARCHED: Option<&'static str> =
         Some("reads of a second key, retries after the end of a session");
-    /// With clients, every hundredth seed of a simulation has about 200 operations.
+    /// For the whole system, every hundredth simulation has about 200 operations.
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
@@ -240,10 +276,14 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         A::wide_bounds()
     }
 
+    /// Returns the predefined searches.
     fn profiles() -> Vec<Profile> {
         A::profiles()
     }
 
+    /// Returns the minimal searches from which a default check generates further ones, by adding
+    /// *features*: kinds of events, or settings. For the elections, the list is empty, so the check
+    /// derives such searches from the default bounds.
     fn bases() -> Vec<Profile> {
         match A::PART_OF {
             None => features::bases(),
@@ -259,14 +299,17 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         features::features()
     }
 
+    /// Returns whether a feature has had an effect in this state.
     fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
         features::shows(self, feature, cluster)
     }
 
+    /// Describes the cases in which a property is not checked, for the report.
     fn exemption(property: &str) -> Option<&'static str> {
         liveness::exemption(property)
     }
 
+    /// Returns the bounds below which a property cannot fail, and is reported as not tested.
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
@@ -290,14 +333,14 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         .contains(&property)
     }
 
-    /// Returns the properties that are checked only on request.
+    /// Returns the properties that are checked only if `--property` names them: those that
+    /// `properties` leaves out.
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        // The properties that `properties` leaves out remain available on request.
         let mut all = Vec::new();
-        if self.waits_for_harm() {
+        if !self.checks_beliefs() {
             all.extend(beliefs::properties(self));
         }
-        if !self.judges_liveness() {
+        if !self.checks_liveness() {
             all.extend(liveness::properties());
         }
         all
@@ -312,8 +355,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-        register::refuses_compaction(set(&COMPACT_AFTER), set(&KEEP))
+        let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+        register::refuses_compaction(value_of(&COMPACT_AFTER), value_of(&KEEP))
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
@@ -322,7 +365,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
             bounds: *bounds,
             first_store: Store::new(config.sessions_founding),
             config,
-            is_election_only: false,
+            is_converted: false,
             scope: PhantomData,
         }
     }
@@ -336,10 +379,12 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         config
     }
 
+    /// Returns the clients' operations in a search: writes and reads of a single register.
     fn plan(&self) -> Vec<ClientOp<Operation>> {
         register::plan(&self.bounds)
     }
 
+    /// Converts a workload's random operation for a simulation, which uses it instead of the plan.
     fn adopt(&mut self, _: usize, drawn: &WorkloadOp) -> Option<Operation> {
         register::adopt(drawn)
     }
@@ -351,6 +396,8 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         }
     }
 
+    /// Returns the requests that an operator may send at any time, each with the bound that it uses
+    /// up.
     fn administration(&self) -> Vec<Administration<Raft>> {
         let ask = |limit, request, about| Administration {
             limit,
@@ -360,6 +407,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         let change = |change, about| ask(Limit::Changes, Request::Reconfigure(change), about);
         let compact = "compact your log".to_owned();
         let mut requests = vec![ask(Limit::Compactions, Request::Compact, compact)];
+        // With `LIMIT`, a store of a few keys counts as large. These requests add such keys.
         requests.extend(LowLimits::of(&self.bounds, SETTINGS).requests(Request::Call));
         for node in self.nodes() {
             let transfer = format!("transfer the leadership to {node}");
@@ -386,6 +434,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         }
     }
 
+    /// Records an event in the *ghost*, the model's memory of past events, and checks the event.
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
@@ -399,9 +448,10 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         true
     }
 
+    /// Checks the rules about a single step of a node. A check of elections has only the rule about
+    /// votes.
     fn judge_step(&self, node: NodeId, before: Option<&Raft>, after: &Raft) -> Vec<Violation> {
-        // This equals `checks_only_elections`: only the scope `Elections` sets `JUDGES_VOTES`.
-        let only_votes = A::JUDGES_VOTES || self.is_election_only;
+        let only_votes = self.checks_votes();
         before.map_or(Vec::new(), |before| {
             steps::judge(only_votes, node, before, after)
         })
@@ -414,27 +464,28 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
     fn properties(&self) -> Vec<Property<Self>> {
         // A converted model has the scope `Whole`, so `A` would give it the wrong list. The same
         // holds in `goals`.
-        let mut all = if self.is_election_only {
+        let mut all = if self.is_converted {
             scope::election_properties()
         } else {
             A::properties()
         };
-        if !self.waits_for_harm() {
+        if self.checks_beliefs() {
             all.extend(beliefs::properties(self));
         }
-        if self.judges_liveness() {
+        if self.checks_liveness() {
             all.extend(liveness::properties());
         }
         all
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        let mut goals = match self.is_election_only {
+        let mut goals = match self.is_converted {
             true => scope::election_goals(),
             false => A::goals(),
         };
         if self.bounds.nodes == 1 {
-            // A single node has no peer for transfers, changes, or a crashed leader's entries.
+            // Drop the goals that need a second node: those about transfers, membership changes,
+            // and the entries of a crashed leader.
             let takes_two = |(limit, _): &(Limit, u8)| {
                 matches!(limit, Limit::Changes | Limit::Transfers | Limit::Crashes)
             };
@@ -448,14 +499,18 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         self.setting(&SPARES) == 0
     }
 
+    /// True, because the ghost, the properties and the goals also treat all names alike.
     fn judges_without_names(&self) -> bool {
         true
     }
 
+    /// Returns whether a message can never again have an effect, so that a search may drop it.
     fn is_dead_at(&self, message: &Message, receiver: &Raft, durable: &Durable) -> bool {
         dead_messages::is_dead(message, receiver, durable)
     }
 
+    /// Returns the values from which each simulation chooses its settings at random. A repeated
+    /// value is more likely.
     fn draws() -> SeedParams {
         SeedParams {
             settings: &[
@@ -479,18 +534,22 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         liveness::has_majorities(cluster, core)
     }
 
-    /// Requires both settings. Without pre-vote, a node that cannot reach its leader deposes it
+    /// Returns whether a connected majority must take writes while other nodes keep some links.
+    /// That needs both settings. Without pre-vote, a node that cannot reach its leader deposes it
     /// again and again (dissertation, §9.6). Without check-quorum, a leader without a quorum keeps
     /// its followers from voting.
     fn survives_partial_partitions(&self) -> bool {
         self.config.pre_vote && self.config.check_quorum
     }
 
+    /// Checks that the nodes in `core` have caught up, at the end of a simulation.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         register::left_behind(self, cluster, core, self.config.check_quorum)
     }
 
-    /// Without pre-votes, a node that has missed its own removal deposes leaders (diss. §4.2.3).
+    /// Returns whether a leader in `core` must stay in office once all faults have ended. There is
+    /// one exception: without pre-votes, a node that has missed its own removal deposes leaders
+    /// (dissertation, §4.2.3).
     fn must_keep_leader(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         // A node has missed its removal if it may still campaign, although a connected node no
         // longer lists it as a member. `believed` is a node's state in memory.
@@ -506,6 +565,7 @@ impl<A: Scope> ModelSystem for RaftModel<A> {
         self.must_progress(cluster, core) && !is_disrupted
     }
 
+    /// Returns the part of a node's state that may grow with the number of operations.
     fn growth(&self, _: &[Operation]) -> Growth {
         register::growth(self.setting(&COMPACT_AFTER))
     }

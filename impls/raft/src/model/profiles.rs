@@ -1,189 +1,302 @@
-//! The predefined searches of a check of Raft. All are small except for the last one. `behind`
-//! names the prefix that a search starts from, and `finds` says which mistakes it finds.
+//! The predefined searches of `tribunal check raft` and `tribunal check raft-election`.
+//!
+//! A single search with every kind of event would be far too large. So each search has just the
+//! events that one kind of mistake needs, and `finds` describes that mistake. The last search of
+//! each list, `whole`, is the only large one.
+//!
+//! `behind` names the prefix that a search starts from; without it, all nodes are new. The
+//! elections and crashes in a prefix do not count towards the bounds. The prefixes (`prefixes.rs`)
+//! lead to these states:
+//!
+//! | prefix | state |
+//! |---|---|
+//! | `elected` | n1 leads, and all nodes know that its first entry is committed |
+//! | `behind` | n1 leads, and has committed its first entry with n2; n3 has received nothing |
+//! | `fallen` | like `behind`, and then n1 has crashed |
+//! | `restored` | n1 has committed two writes, compacted its log, and crashed |
+//! | `deposed` | n1 has a read open, and does not know that n2 leads term 2 |
+//! | `overtaken` | only n1 has two writes; n2 leads term 2, and has compacted its log |
+//! | `rivals` | n1 led term 1 and n2 leads term 2, each with an entry that no other node has |
+//! | `figure-8` | like `rivals`, and then n1 leads term 3 |
+//! | `late-grant` | n1 is a candidate in term 2, and n2's vote for term 1 is in flight |
+//! | `contested` | n1 and n3 are candidates in term 1, and n2 has voted for n1 |
+//! | `contest` | with pre-votes: n1 has won with n2's vote, and n3's request to n2 is in flight |
+//! | `shrunk` | n1 leads, and has committed the removal of n2 |
+//! | `leaving` | n1 leads, and has proposed a write and its own removal |
+//! | `split-change` | only n1 has the entry that removes n4; n2 leads term 2 |
+//! | `joined` | n1 leads, and n4 is a learner with the whole log |
 
 use super::{
     ADDRESSES, BATCH, CHECK_QUORUM, CHUNK, PRE_VOTE, RaftElectionSystem, RaftSystem, SESSIONS,
     SPARES,
 };
+use tribunal_search::bounds::Limit::{
+    Changes, Compactions, Crashes, Duplicates, Elections, Halts, InFlight, Operations, Reads,
+    Retries, Timers, Transfers,
+};
 use tribunal_search::bounds::{Bounds, Limit, Profile, Setting, WHOLE};
 use tribunal_search::system::ModelSystem as _;
 
-/// Returns the bounds for this many nodes and one election.
-fn nodes(nodes: u8) -> Bounds {
-    Bounds::of(nodes).with(Limit::Elections, 1)
+/// Returns the bounds for this many nodes, with at most these numbers of events, and no others.
+/// `Operations` counts writes, `Changes` membership changes, and `Halts` nodes that stop for good.
+/// `Elections` counts election timeouts, and `Timers` all other timeouts, such as heartbeats.
+fn bounds(nodes: u8, limits: &[(Limit, u8)]) -> Bounds {
+    let add_limit = |bounds: Bounds, &(limit, amount): &(Limit, u8)| bounds.with(limit, amount);
+    limits.iter().fold(Bounds::of(nodes), add_limit)
 }
 
+/// Returns a search within these `bounds`, with the default settings.
+fn search(name: &'static str, nodes: u8, limits: &[(Limit, u8)]) -> Profile {
+    Profile::new(name, bounds(nodes, limits))
+}
+
+/// Returns `bounds` with another value of a setting.
 fn set(bounds: Bounds, setting: &Setting, value: u8) -> Bounds {
     bounds.with_setting(RaftSystem::settings(), setting.name, value)
 }
 
 /// Returns the searches of the system `raft`.
-pub(super) fn whole() -> Vec<Profile> {
-    let crash = nodes(3).with(Limit::Crashes, 1);
-    // Bounds with this many nodes and writes, and no election.
-    let asks = |nodes, operations| Bounds::of(nodes).with(Limit::Operations, operations);
-    // Three nodes and one election, with this many writes and reads.
-    let clients = |operations, reads| {
-        let bounds = asks(3, operations).with(Limit::Elections, 1);
-        bounds.with(Limit::Reads, reads)
-    };
-    // Most of the bounds below are named after the search that uses them, whose `finds` gives the
-    // purpose.
-    let again = clients(2, 1).with(Limit::Retries, 1);
-    let behind_log = clients(2, 0)
-        .with(Limit::Timers, 1)
-        .with(Limit::Compactions, 1)
-        .with(Limit::Duplicates, 1);
-    let pieces = clients(1, 0)
-        .with(Limit::Compactions, 2)
-        .with(Limit::Changes, 3);
-    // One node joins later, and needs a snapshot. Two idle sessions give the snapshot several
-    // parts, and each part takes its own message.
-    let pieces = set(set(set(pieces, &SPARES, 1), &CHUNK, 1), &SESSIONS, 2);
-    // One append must hold a leader's first entry, and the address and the addition of a learner.
-    let pieces = set(pieces, &BATCH, 3);
-    // A second address would multiply the states, and `joining` already tries it.
-    let pieces = set(pieces, &ADDRESSES, 1);
-    let late_snapshot = asks(4, 1)
-        .with(Limit::Crashes, 1)
-        .with(Limit::Compactions, 1);
-    let promoted = Bounds::of(4).with(Limit::Changes, 1).with(Limit::Halts, 1);
-    let joining = nodes(2)
-        .with(Limit::Changes, 2)
-        .with(Limit::Compactions, 1)
-        .with(Limit::Timers, 1);
-    let withdrawn = set(nodes(4).with(Limit::Changes, 1), &SPARES, 1);
-    let alone = clients(2, 1).with_nodes(1);
-    // One write, and a heartbeat for the follower that missed it.
-    let missed = asks(3, 1).with(Limit::Timers, 1);
-    // One write and two reads.
-    let asked = asks(3, 1).with(Limit::Reads, 2);
+pub(super) fn of_whole_system() -> Vec<Profile> {
     vec![
-        Profile::new("alone", alone.with(Limit::Crashes, 1))
-            .finds("a single-node cluster answers too early"),
+        search(
+            "alone",
+            1,
+            &[(Elections, 1), (Operations, 2), (Reads, 1), (Crashes, 1)],
+        )
+        .finds("a single-node cluster answers too early"),
         late_votes(),
-        Profile::new("leaving", asks(4, 1))
+        search("leaving", 4, &[(Operations, 1)])
             .behind("leaving")
             .finds("a leader that removes itself still counts itself"),
-        Profile::new("contested", crash)
+        search("contested", 3, &[(Elections, 1), (Crashes, 1)])
             .behind("contested")
             .finds("a restarted node forgets its vote, and votes twice in one term"),
         rivals().finds("logs are compared wrongly, or entries are committed unchecked"),
-        Profile::new("rewritten", crash)
+        search("rewritten", 3, &[(Elections, 1), (Crashes, 1)])
             .behind("rivals")
             .finds("a rewritten part of a log counts as durable too early"),
-        Profile::new("third-term", set(nodes(3), &BATCH, 1))
-            .behind("figure-8")
-            .finds("an entry of an earlier term is committed too early"),
-        Profile::new("again", again.with_nodes(2)).finds("a retried command takes effect twice"),
-        Profile::new("rejected", clients(1, 0).with(Limit::Retries, 1))
-            .behind("elected")
-            .finds("a follower that rejects an append also deletes entries that it has confirmed"),
-        Profile::new("late-snapshot", late_snapshot)
-            .behind("elected")
-            .finds("a snapshot that arrives late deletes newer entries"),
-        Profile::new("compaction", clients(1, 0).with(Limit::Compactions, 1))
-            .behind("elected")
-            .finds("a compacted log loses the term of its last entry"),
-        Profile::new("restored", again)
-            .behind("restored")
-            .finds("a snapshot lacks part of the state"),
-        Profile::new("lagging", behind_log.with_nodes(2))
-            .finds("a follower behind a compacted log accepts unchecked entries"),
-        Profile::new("fallen", nodes(3).with(Limit::Compactions, 1))
+        third_term(),
+        search(
+            "again",
+            2,
+            &[(Elections, 1), (Operations, 2), (Reads, 1), (Retries, 1)],
+        )
+        .finds("a retried command takes effect twice"),
+        search(
+            "rejected",
+            3,
+            &[(Elections, 1), (Operations, 1), (Retries, 1)],
+        )
+        .behind("elected")
+        .finds("a follower that rejects an append also deletes entries that it has confirmed"),
+        search(
+            "late-snapshot",
+            4,
+            &[(Operations, 1), (Crashes, 1), (Compactions, 1)],
+        )
+        .behind("elected")
+        .finds("a snapshot that arrives late deletes newer entries"),
+        search(
+            "compaction",
+            3,
+            &[(Elections, 1), (Operations, 1), (Compactions, 1)],
+        )
+        .behind("elected")
+        .finds("a compacted log loses the term of its last entry"),
+        search(
+            "restored",
+            3,
+            &[(Elections, 1), (Operations, 2), (Reads, 1), (Retries, 1)],
+        )
+        .behind("restored")
+        .finds("a snapshot lacks part of the state"),
+        search(
+            "lagging",
+            2,
+            &[
+                (Elections, 1),
+                (Operations, 2),
+                (Timers, 1),
+                (Compactions, 1),
+                (Duplicates, 1),
+            ],
+        )
+        .finds("a follower behind a compacted log accepts unchecked entries"),
+        search("fallen", 3, &[(Elections, 1), (Compactions, 1)])
             .behind("fallen")
             .finds("a snapshot resets a node to an earlier term"),
-        Profile::new("overtaken", asks(3, 2).with(Limit::Timers, 1))
+        search("overtaken", 3, &[(Operations, 2), (Timers, 1)])
             .behind("overtaken")
             .finds("a follower keeps entries that conflict with a new snapshot"),
-        Profile::new("restarted", crash.with(Limit::Compactions, 1))
-            .behind("elected")
-            .finds("a restarted node has lost the data in its snapshot"),
-        Profile::new("pieces", pieces.with_nodes(2)).finds("parts of two snapshots are combined"),
+        search(
+            "restarted",
+            3,
+            &[(Elections, 1), (Crashes, 1), (Compactions, 1)],
+        )
+        .behind("elected")
+        .finds("a restarted node has lost the data in its snapshot"),
+        pieces(),
         contest(),
         pre_vote(),
-        Profile::new("reads", clients(1, 1))
+        search("reads", 3, &[(Elections, 1), (Operations, 1), (Reads, 1)])
             .behind("elected")
             .finds("a read returns old data; an unknown outcome is reported as failed"),
-        Profile::new("deposed", asked)
+        search("deposed", 3, &[(Operations, 1), (Reads, 2)])
             .behind("deposed")
             .finds("a replaced leader answers a read based on an old check"),
-        Profile::new("copies", clients(1, 0).with(Limit::Duplicates, 1))
-            .behind("elected")
-            .finds("a duplicate message is counted twice"),
-        Profile::new("transfer", clients(0, 0).with(Limit::Transfers, 1))
+        search(
+            "copies",
+            3,
+            &[(Elections, 1), (Operations, 1), (Duplicates, 1)],
+        )
+        .behind("elected")
+        .finds("a duplicate message is counted twice"),
+        search("transfer", 3, &[(Elections, 1), (Transfers, 1)])
             .behind("elected")
             .finds("a leader does not step down after a leadership transfer"),
-        Profile::new("members", clients(1, 0).with(Limit::Crashes, 1))
-            .behind("shrunk")
-            .finds("a membership change takes effect too late"),
-        Profile::new("one-by-one", crash.with(Limit::Changes, 1))
-            .behind("shrunk")
-            .finds("a membership change starts before the previous one is committed"),
-        Profile::new("split-change", Bounds::of(4).with(Limit::Changes, 1))
+        search(
+            "members",
+            3,
+            &[(Elections, 1), (Operations, 1), (Crashes, 1)],
+        )
+        .behind("shrunk")
+        .finds("a membership change takes effect too late"),
+        search(
+            "one-by-one",
+            3,
+            &[(Elections, 1), (Crashes, 1), (Changes, 1)],
+        )
+        .behind("shrunk")
+        .finds("a membership change starts before the previous one is committed"),
+        search("split-change", 4, &[(Changes, 1)])
             .behind("split-change")
             .finds("two membership changes are committed by separate majorities"),
-        Profile::new("promoted", set(promoted, &SPARES, 1))
-            .behind("joined")
-            .finds("a majority cannot elect a leader after a membership change"),
-        Profile::new("joining", set(set(joining, &SPARES, 1), &BATCH, 1))
-            .finds("a new node, or its address, is not known as the log has it"),
-        Profile::new("withdrawn", withdrawn)
-            .behind("elected")
-            .finds("an address stays although a later leader has replaced its entry"),
-        Profile::new("answers", asked)
+        promoted(),
+        joining(),
+        withdrawn(),
+        search("answers", 3, &[(Operations, 1), (Reads, 2)])
             .behind("elected")
             .finds("a client never receives a response"),
-        Profile::new("forgotten", asked)
+        search("forgotten", 3, &[(Operations, 1), (Reads, 2)])
             .behind("deposed")
             .finds("a replaced leader never answers its open requests"),
-        Profile::new("catching-up", clients(1, 0).with(Limit::Compactions, 1))
-            .finds("a node that missed messages never catches up"),
-        Profile::new("left-behind", missed.with(Limit::Compactions, 1))
-            .behind("behind")
-            .finds("a follower stays behind for as long as its leader stays in office"),
+        search(
+            "catching-up",
+            3,
+            &[(Elections, 1), (Operations, 1), (Compactions, 1)],
+        )
+        .finds("a node that missed messages never catches up"),
+        // The timer is a heartbeat for the follower that missed the write.
+        search(
+            "left-behind",
+            3,
+            &[(Operations, 1), (Timers, 1), (Compactions, 1)],
+        )
+        .behind("behind")
+        .finds("a follower stays behind for as long as its leader stays in office"),
         Profile::new(WHOLE, RaftSystem::default_bounds()).finds("crashes between any two steps"),
     ]
 }
 
 /// Returns the searches of the system `raft-election`.
-pub(super) fn elections() -> Vec<Profile> {
-    let standing = Bounds::of(2).with(Limit::Elections, 3);
-    let standing = set(standing.with(Limit::Crashes, 1), &PRE_VOTE, 1);
-    let default = RaftElectionSystem::default_bounds();
+pub(super) fn of_elections() -> Vec<Profile> {
     vec![
         late_votes(),
-        Profile::new("contested", nodes(3))
+        search("contested", 3, &[(Elections, 1)])
             .behind("contested")
             .finds("a node votes for two candidates in one term"),
         rivals().finds("logs are compared wrongly, so a node with old data is elected"),
         contest(),
         pre_vote(),
-        Profile::new("standing", standing).finds("rejected pre-votes block elections forever"),
-        Profile::new(WHOLE, default).finds("crashes between any two steps"),
+        standing(),
+        Profile::new(WHOLE, RaftElectionSystem::default_bounds())
+            .finds("crashes between any two steps"),
     ]
 }
 
+// The searches below are in both lists, or change settings. `SPARES` is the number of nodes that
+// start outside the cluster, and `BATCH` the maximum number of entries in an append.
+
 fn late_votes() -> Profile {
-    Profile::new("late-votes", nodes(3))
+    search("late-votes", 3, &[(Elections, 1)])
         .behind("late-grant")
         .finds("a vote from an earlier term is counted")
 }
 
 fn rivals() -> Profile {
-    Profile::new("rivals", nodes(3).with(Limit::Timers, 1)).behind("rivals")
+    search("rivals", 3, &[(Elections, 1), (Timers, 1)]).behind("rivals")
+}
+
+fn third_term() -> Profile {
+    let bounds = bounds(3, &[(Elections, 1)]);
+    Profile::new("third-term", set(bounds, &BATCH, 1))
+        .behind("figure-8")
+        .finds("an entry of an earlier term is committed too early")
+}
+
+fn pieces() -> Profile {
+    let limits = [
+        (Elections, 1),
+        (Operations, 1),
+        (Compactions, 2),
+        (Changes, 3),
+    ];
+    let mut bounds = bounds(2, &limits);
+    // One node joins later, and needs a snapshot.
+    bounds = set(bounds, &SPARES, 1);
+    // Two idle client sessions give the snapshot several parts, and each part takes its own
+    // message.
+    bounds = set(bounds, &SESSIONS, 2);
+    bounds = set(bounds, &CHUNK, 1);
+    // One append must hold three entries: a leader's first entry, the address of the new node, and
+    // the membership that adds it.
+    bounds = set(bounds, &BATCH, 3);
+    // By default, the operator may also add the node with a mistyped address. That would multiply
+    // the states, and `joining` already tries it.
+    bounds = set(bounds, &ADDRESSES, 1);
+    Profile::new("pieces", bounds).finds("parts of two snapshots are combined")
+}
+
+fn promoted() -> Profile {
+    let bounds = bounds(4, &[(Changes, 1), (Halts, 1)]);
+    Profile::new("promoted", set(bounds, &SPARES, 1))
+        .behind("joined")
+        .finds("a majority cannot elect a leader after a membership change")
+}
+
+fn joining() -> Profile {
+    let limits = [(Elections, 1), (Changes, 2), (Compactions, 1), (Timers, 1)];
+    let mut bounds = bounds(2, &limits);
+    bounds = set(bounds, &SPARES, 1);
+    bounds = set(bounds, &BATCH, 1);
+    Profile::new("joining", bounds)
+        .finds("a new node, or its address, is not known as the log has it")
+}
+
+fn withdrawn() -> Profile {
+    let bounds = bounds(4, &[(Elections, 1), (Changes, 1)]);
+    Profile::new("withdrawn", set(bounds, &SPARES, 1))
+        .behind("elected")
+        .finds("an address stays although a later leader has replaced its entry")
+}
+
+fn standing() -> Profile {
+    let bounds = bounds(2, &[(Elections, 3), (Crashes, 1)]);
+    Profile::new("standing", set(bounds, &PRE_VOTE, 1))
+        .finds("rejected pre-votes block elections forever")
 }
 
 fn pre_vote() -> Profile {
-    let bounds = Bounds::of(3)
-        .with(Limit::Elections, 2)
-        .with(Limit::InFlight, 3);
+    // `InFlight` bounds the number of messages in the network at any time.
+    let bounds = bounds(3, &[(Elections, 2), (InFlight, 3)]);
     Profile::new("pre-vote", set(bounds, &PRE_VOTE, 1))
         .finds("a reply to a pre-vote is counted as a vote")
 }
 
 fn contest() -> Profile {
-    let bounds = set(set(nodes(3), &PRE_VOTE, 1), &CHECK_QUORUM, 1);
+    let mut bounds = bounds(3, &[(Elections, 1)]);
+    bounds = set(bounds, &PRE_VOTE, 1);
+    bounds = set(bounds, &CHECK_QUORUM, 1);
     Profile::new("contest", bounds)
         .behind("contest")
         .finds("a pre-vote makes a node forget its vote")

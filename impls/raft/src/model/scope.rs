@@ -1,8 +1,13 @@
-//! The two systems to check: all of Raft, or only its elections.
+//! The two systems that `tribunal check` offers for Raft: `raft`, and `raft-election`, which checks
+//! only the elections. Each is a [`Scope`], which supplies its bounds, searches, properties and
+//! goals.
 //!
-//! Both run the same [`Raft`](crate) as a server. An election needs the logs and the membership,
-//! and the first appends announce its result. But checks of elections have no clients, which leaves
-//! room for more elections: logs differ only by the first entry of each leader.
+//! `raft-election` has no clients. Logs then differ only by the first entry of each leader, so a
+//! search has room for more elections.
+//!
+//! Both systems run the complete [`Raft`](crate) of a server. The elections cannot be cut out of
+//! it: votes depend on the logs and the membership, and a leader announces its victory with
+//! appends.
 
 use std::fmt::Debug;
 
@@ -67,7 +72,7 @@ impl Scope for Whole {
     }
 
     fn profiles() -> Vec<Profile> {
-        profiles::whole()
+        profiles::of_whole_system()
     }
 
     fn properties() -> Vec<Property<RaftSystem>> {
@@ -103,11 +108,13 @@ impl Scope for Elections {
     }
 
     fn profiles() -> Vec<Profile> {
-        profiles::elections()
+        profiles::of_elections()
     }
 
-    // `#[inline]` delays the compilation of these two until they are used. The usual check converts
-    // to `RaftSystem`, and never calls them.
+    // Before it searches, `tribunal check raft-election` converts its model to `RaftSystem`, so
+    // that the search is compiled only once. The converted model calls `election_properties` and
+    // `election_goals` directly. So these two methods are normally unused, and `#[inline]` keeps
+    // them from being compiled in that case.
     #[inline]
     fn properties() -> Vec<Property<RaftModel<Self>>> {
         election_properties()
@@ -119,9 +126,12 @@ impl Scope for Elections {
     }
 }
 
+/// Returns the properties of `raft-election`. `A` is `Elections`, or `Whole` in a converted model.
 pub(super) fn election_properties<A: Scope>() -> Vec<Property<RaftModel<A>>> {
     let own = [
         properties::election_safety(),
+        // An observed property has no check of its own. `ghost::observe` sees each vote, and
+        // reports a violation under this name.
         Property::observed(
             "One Vote a Term",
             "a node never votes for two candidates in the same term (§5.2)",
@@ -129,8 +139,11 @@ pub(super) fn election_properties<A: Scope>() -> Vec<Property<RaftModel<A>>> {
         properties::completeness(),
         liveness::termination(),
     ];
-    // `true` selects only the rule about votes from the rules about single steps.
-    own.into_iter().chain(steps::properties(true)).collect()
+    // Of the rules about a single step of a node, take only the one about votes.
+    let only_votes = true;
+    own.into_iter()
+        .chain(steps::properties(only_votes))
+        .collect()
 }
 
 pub(super) fn election_goals<A: Scope>() -> Vec<Goal<RaftModel<A>>> {
@@ -148,9 +161,10 @@ pub(super) fn election_goals<A: Scope>() -> Vec<Goal<RaftModel<A>>> {
             about: "two nodes voted for themselves in the same term",
             needs: &[(Limit::Elections, 2)],
             reached: |_, cluster| {
-                let votes = &cluster.ghost().votes;
-                let own = votes.iter().filter(|((_, node), voted)| node == *voted);
-                let terms: Vec<u64> = own.map(|((term, _), _)| *term).collect();
+                // Each vote is `((term, voter), candidate)`.
+                let votes = cluster.ghost().votes.iter();
+                let for_self = votes.filter(|((_, voter), candidate)| voter == *candidate);
+                let terms: Vec<u64> = for_self.map(|((term, _), _)| *term).collect();
                 // The votes are sorted by term, so equal terms are neighbours.
                 terms.windows(2).any(|pair| pair[0] == pair[1])
             },

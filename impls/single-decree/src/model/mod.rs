@@ -1,7 +1,13 @@
-//! Paxos for a single value as a system to check. Each operation proposes a different value.
+//! Paxos for a single value, as a system for `tribunal check` and `tribunal simulate`. The model
+//! checker supplies the network, the disks and the faults. This file supplies the clients, the
+//! properties and the searches.
 //!
-//! Ballots have no bound: a proposer takes a higher one with each request and each timeout, as far
-//! as the bounds on those allow.
+//! Each client proposes a different value. Ballots have no bound of their own: a proposer takes a
+//! higher one with each request and each timeout, and the search bounds those.
+//!
+//! Most properties are about all votes that were ever cast, which the nodes do not remember. So
+//! each state of a search also has a *ghost*: a record of all promises, proposals and votes.
+//! `observe` updates it after each event of a node.
 
 mod specification;
 
@@ -22,7 +28,7 @@ use tribunal_search::system::{
 };
 use tribunal_search::votes::{Ledger, Votes};
 
-/// The only slot.
+/// The ghost is shared with Multi-Paxos, and records votes by slot. This is the only slot here.
 const SLOT: u64 = 1;
 
 /// Paxos for a single value, within bounds.
@@ -71,6 +77,7 @@ impl ModelSystem for SingleDecreeSystem {
             Profile::new("copies", three(2).with(Limit::Duplicates, 1))
                 .behind("one-promise")
                 .finds("a duplicate message is counted twice"),
+            // `WHOLE` is the usual name of the search within the default bounds.
             Profile::new(WHOLE, Self::default_bounds()).finds("a restarted node breaks a promise"),
         ]
     }
@@ -100,6 +107,7 @@ impl ModelSystem for SingleDecreeSystem {
         }
     }
 
+    /// Returns the clients' operations: one proposal for each client.
     fn plan(&self) -> Vec<ClientOp<u64>> {
         let proposal = |client: usize| ClientOp {
             client,
@@ -117,14 +125,18 @@ impl ModelSystem for SingleDecreeSystem {
         *value
     }
 
+    /// Counts a proposer's timeout as an election, because it starts a new ballot.
     fn timer_limit(&self, _: Retry) -> Limit {
         Limit::Elections
     }
 
+    /// Records an event in the ghost, `votes`, which is a copy-on-write reference. The `Ledger`
+    /// does the recording. It also checks Agreement, Validity, Integrity, OneValuePerBallot and
+    /// VotesSafe, and adds their violations to `broken`.
     fn observe(
         &self,
         votes: &mut Draft<'_, Votes<Ballot, u64>>,
-        seen: NodeEvent<'_, SingleDecree>,
+        event: NodeEvent<'_, SingleDecree>,
         broken: &mut Vec<Violation>,
     ) {
         let operations = usize::from(self.bounds.get(Limit::Operations));
@@ -134,7 +146,7 @@ impl ModelSystem for SingleDecreeSystem {
             quorums: &self.quorums,
             broken,
         };
-        match seen {
+        match event {
             NodeEvent::Persisted { node, durable } => {
                 // A value that is durable on a node counts as its vote, even without a message: a
                 // proposer sends no message to itself.
@@ -168,6 +180,7 @@ impl ModelSystem for SingleDecreeSystem {
 
     fn properties(&self) -> Vec<Property<Self>> {
         vec![
+            // An observed property has no check here. `observe` reports its violations by name.
             Property::observed("Agreement", "no two values are chosen"),
             Property::observed("Validity", "only a value that a client wants is proposed"),
             Property::observed(
@@ -196,12 +209,16 @@ impl ModelSystem for SingleDecreeSystem {
             Property {
                 name: "Termination",
                 about: "once all faults have ended, every proposer can learn the chosen value",
+                // From every state in which `from` holds, some path without faults must lead to a
+                // state in which `to` holds. `grant` returns the bounds of that path.
                 check: Check::Recoverable(Recovery {
                     from: has_waiting_client,
                     to: |system, cluster| !has_waiting_client(system, cluster),
                     goal: "where no client waits",
                     grant: |bounds| {
-                        // Grant two more ballots than the search can have used.
+                        // A proposer may have to outbid every ballot so far, with one timeout each.
+                        // So allow as many timeouts as the search can have used ballots, and two
+                        // more.
                         let ballots = bounds.get(Limit::Operations) + bounds.get(Limit::Elections);
                         bounds.with(Limit::Elections, ballots + 2)
                     },
@@ -241,13 +258,18 @@ impl ModelSystem for SingleDecreeSystem {
         ]
     }
 
-    /// Returns whether a search may end in this state. Without a timer, a proposer whose ballot
-    /// lost does not continue.
+    /// Returns whether it is acceptable that no node has anything left to do in this state.
+    /// Otherwise, such a state violates No Stuck State.
+    ///
+    /// The default would require that no client waits. But a proposer whose ballot has lost, or
+    /// whose messages were lost, does not continue without a timeout. So require only that, without
+    /// faults, some node learns a value.
     fn may_end(&self, cluster: &Cluster<Self>) -> bool {
         cluster.had_faults() || !cluster.ghost().learned().is_empty()
     }
 
-    /// Returns false, because a simulation has unlimited timers for retries.
+    /// Returns whether clients may wait forever in a simulation. They may not: a simulation has
+    /// unlimited timeouts, so every proposer can try again until it learns the value.
     fn may_wait(&self, _: &Cluster<Self>) -> bool {
         false
     }
@@ -270,7 +292,7 @@ impl ModelSystem for SingleDecreeSystem {
     }
 }
 
-/// Returns whether any node has a client's request open, in its memory (`believed`).
+/// Returns whether any node has a client's request open. `believed` is a node's state in memory.
 fn has_waiting_client(_: &SingleDecreeSystem, cluster: &Cluster<SingleDecreeSystem>) -> bool {
     let mut nodes = cluster.nodes();
     nodes.any(|node| cluster.believed(node).is_asked())

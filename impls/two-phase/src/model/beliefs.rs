@@ -1,24 +1,36 @@
-//! Properties that compare a node's beliefs about another node with what that node has done.
+//! Properties of the model of two-phase commit that compare a node's beliefs about another node
+//! with the truth.
 //!
-//! Each row of the table is a belief, with the reasons why it does no harm after a restart or a
-//! late message. An *execution* is a period in which a transaction holds its locks on one
-//! participant. A late abort of a committed transaction is harmless, because its receiver is no
-//! longer in doubt.
+//! A node acts on what it has heard: a coordinator counts votes, and a participant accepts a
+//! decision. A false belief is a bug long before two nodes decide differently. The truth is in the
+//! other node's state, or in the *ghost*: the model's record of all past votes and decisions.
 //!
-//! | belief about the other node | if the other node restarts | if its message is late |
+//! # Why the beliefs hold in the correct protocol
+//!
+//! A belief could become false if the other node restarts, or if its message arrives late. The
+//! table says why neither does harm. An *execution* is a period in which a transaction holds its
+//! locks on one participant. A *writer* is a participant whose keys the transaction changes.
+//!
+//! | belief | if the other node restarts | if its message is late |
 //! |---|---|---|
-//! | it has executed, with these results | it votes no on that execution | names its execution |
-//! | it has voted yes | stays, because it is durable | names its transaction |
-//! | it writes in the transaction | stays true | names its transaction |
-//! | it has decided to commit | stays, because it is durable | is still true |
-//! | it has aborted, or never heard of it | stays true | finds nothing in doubt after a commit |
-//! | it has the commit on disk | stays, because it is durable | is still true |
-//! | no writer is in doubt any more | stays true | is still true |
+//! | coordinator: "P has executed, with these results" | P has lost that execution, and votes no | the message names its execution |
+//! | coordinator: "P has voted yes" | the vote is on P's disk | the message names its transaction |
+//! | coordinator: "P has the commit on disk" | the commit is still there | the belief is still true |
+//! | participant: "these nodes are the writers" | they still are | the message names its transaction |
+//! | participant: "the decision is to commit" | the commit is on the sender's disk | the belief is still true |
+//! | participant: "the sender has aborted, or never heard of it" | that is still so | see below |
+//! | participant: "no writer is in doubt any more" | that is still so | the belief is still true |
 //!
-//! A coordinator's own restart erases the first two beliefs, which aborts the transaction, and
-//! makes the coordinator ask for the acknowledgements again. The ids of its new transactions differ
-//! from all earlier ones. An abort leaves no state behind. The property AC1, that all nodes decide
-//! the same, compares it with the other decisions.
+//! A node presumes an abort for any transaction that it does not know. So once it has forgotten a
+//! commit, it answers a late inquiry with an abort. That is harmless: a commit is forgotten only
+//! when no writer is in doubt, and only a node in doubt acts on the answer.
+//!
+//! A coordinator's own restart erases its three beliefs. An undecided transaction is then aborted,
+//! and for a committed one, the coordinator asks for the acknowledgements again. The ids of its new
+//! transactions differ from all earlier ones.
+//!
+//! No property here checks a belief in an abort, because an abort leaves no state behind. The ghost
+//! checks aborts when they happen, as part of AC1: all nodes decide the same.
 
 use crate::{CoordinatorState, Execution, OpResult, ParticipantState, TxnId, Vote};
 use tribunal_machine::NodeId;
@@ -53,9 +65,10 @@ pub(super) fn properties() -> [Property<TwoPhaseSystem>; 3] {
     ]
 }
 
+/// Checks that each reply that `node` counts as a coordinator is true of its sender.
 fn check_coordinator(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
-    // `shown` is `None` while the node's outputs wait for its disk, so that its state is not
-    // visible to others yet. `believed` returns the state even then.
+    // `shown` returns the node's state machine, or `None` while its outputs wait for its disk. No
+    // other node has seen such a state yet, so it is not checked.
     let Some(machine) = cluster.shown(node) else {
         return Ok(());
     };
@@ -122,38 +135,39 @@ fn has_executed(
     counted: Execution,
     results: &[OpResult],
 ) -> bool {
+    // Unlike `shown`, `believed` returns the state machine even while it waits for its disk.
     let machine = cluster.believed(node);
-    for (of, part) in machine.participations() {
+    for (executed_txn, state) in machine.participations() {
         if let ParticipantState::Executed {
             execution, seen, ..
-        } = part
+        } = state
             && *execution == counted
         {
-            return *of == txn && seen == results;
+            return *executed_txn == txn && seen == results;
         }
     }
     // The node no longer has the execution, so check only that it has issued this id.
     (counted.incarnation, counted.serial) <= (machine.incarnation, machine.executions)
 }
 
+/// Returns whether `node` owns any key of the transaction.
 fn takes_part(system: &TwoPhaseSystem, cluster: &TxnCluster, txn: TxnId, node: NodeId) -> bool {
-    // The ghost records past events. Its `of` maps each transaction to the client's operation that
-    // it executes.
-    cluster.ghost().of.get(&txn).is_some_and(|operation| {
-        let [all, _] = system.participants(*operation);
-        all.contains(&node)
-    })
+    // The clients' requests are fixed in a plan. The ghost's `of` gives the index in that plan.
+    let index = cluster.ghost().of.get(&txn);
+    index.is_some_and(|index| system.participants(*index).all.contains(&node))
 }
 
 fn has_committed(cluster: &TxnCluster, txn: TxnId, node: NodeId) -> bool {
     cluster.ghost().decided.get(&(txn, node)) == Some(&true)
 }
 
+/// Checks that `node` knows the true writers of each prepared transaction, and that each commit
+/// that it knows of was decided by the coordinator.
 fn check_participant(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let disk = cluster.durable(node);
     for (txn, prepared) in &disk.prepared {
-        if let Some(operation) = cluster.ghost().of.get(txn) {
-            let [_, writers] = system.participants(*operation);
+        if let Some(index) = cluster.ghost().of.get(txn) {
+            let writers = system.participants(*index).writers;
             if prepared.writers != writers {
                 return Err(format!(
                     "{node} believes that {:?} write in {txn}, but {writers:?} do",
@@ -163,7 +177,8 @@ fn check_participant(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
         }
     }
 
-    // A node answers inquiries from its memory, and from its disk after a restart.
+    // A node answers inquiries from its memory, and after a restart from the commits that its disk
+    // has as `remembered`. So check both.
     let is_known_commit = |txn: &&TxnId| {
         let shown = cluster.shown(node);
         shown.is_some_and(|machine| machine.decision(**txn) == Some(true))
@@ -181,6 +196,7 @@ fn check_participant(system: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId
 /// Checks that `node` keeps each commit for as long as another node may ask about it.
 fn check_forgotten(_: &TwoPhaseSystem, cluster: &TxnCluster, node: NodeId) -> Judgement {
     let disk = cluster.durable(node);
+    // Each pair is a transaction, and a node that still has it prepared on its disk.
     for (txn, doubter) in cluster.ghost().prepared.keys() {
         let is_kept = if node == txn.coordinator {
             disk.commits.contains_key(txn)

@@ -1,26 +1,35 @@
-//! The bases and the features of the generated searches of two-phase commit. A *base* is a minimal
-//! search, and generated searches add *features* to it. The servers have no settings, so the
-//! features are events and kinds of transaction.
+//! The building blocks from which `tribunal check two-phase` generates searches.
+//!
+//! Predefined searches cover only the cases that their author thought of. So a default check also
+//! generates searches. It takes a *base*, which is a minimal search, and adds *features* to it. The
+//! check tries to find, for each pair of features, a state in which both have had an effect.
+//! `shows` tells it whether a feature has.
+//!
+//! Here, a feature is a kind of event, or a kind of transaction. The nodes have no settings. The
+//! settings `SKEW` and `KINDS` belong to the model, and select the transactions that its clients
+//! send.
 
 use crate::Vote;
 
-use super::{KINDS, SKEW, TwoPhaseSystem};
+use super::{
+    KINDS, ONE_KIND, SKEW, SUBTRACTING_FIRST, THREE_KEYS_FIRST, TwoPhaseSystem, UPGRADING_FIRST,
+};
 use tribunal_search::bounds::{Bounds, Limit, Profile};
 use tribunal_search::cluster::Cluster;
 use tribunal_search::features::Feature;
 
 const UPGRADES: &str = "upgrades";
 const THREE_KEYS: &str = "three-keys";
-const LIMITS: &str = "limits";
+const LOWER_LIMIT: &str = "limits";
 
 pub(super) fn bases() -> Vec<Profile> {
     let three = Bounds::of(3).with(Limit::Operations, 1);
     vec![
-        // Two writes have too many states for some pairs of features, so this base has none, and
-        // the first write is a feature.
+        // Two nodes, and no write. A write is itself a feature, so a base with one write would lead
+        // to searches with two. Those have too many states for some pairs of features.
         Profile::new("pair", Bounds::of(2)),
         Profile::new("three", three),
-        // This search starts after the prefix `voted`.
+        // After the prefix `voted`, n1 coordinates the write, and both votes are in flight to it.
         Profile::new("voted", three).behind("voted"),
     ]
 }
@@ -32,15 +41,20 @@ pub(super) fn features() -> Vec<Feature> {
         Feature::event(Limit::Crashes),
         Feature::event(Limit::Duplicates),
         Feature::event(Limit::Halts),
-        // Keep `kinds` at 0: other kinds of transaction would replace those that cause write skew.
+        // Each transaction reads one key and writes the other, which invites write skew. `SKEW` has
+        // an effect only with `ONE_KIND`.
         Feature::named(SKEW.name)
             .setting(SKEW.name, 1)
-            .setting(KINDS.name, 0),
-        // A transaction reads a key and then writes it, which needs the stronger lock.
-        Feature::named(UPGRADES).setting(KINDS.name, 1),
-        Feature::named(THREE_KEYS).setting(KINDS.name, 2),
-        Feature::named(LIMITS).setting(KINDS.name, 3),
+            .setting(KINDS.name, ONE_KIND),
+        // The first transaction reads a key and then writes it, which needs the stronger lock.
+        Feature::named(UPGRADES).setting(KINDS.name, UPGRADING_FIRST),
+        // The first transaction writes three keys.
+        Feature::named(THREE_KEYS).setting(KINDS.name, THREE_KEYS_FIRST),
+        // The first transaction subtracts 1 from a number that begins at 0, and must not fall below
+        // 0.
+        Feature::named(LOWER_LIMIT).setting(KINDS.name, SUBTRACTING_FIRST),
     ];
+    // No feature has an effect without a transaction that writes.
     all.map(|feature| feature.needing(Limit::Operations, 1))
         .into()
 }
@@ -49,18 +63,23 @@ pub(super) fn features() -> Vec<Feature> {
 /// which is of the feature's kind.
 pub(super) fn shows(feature: &str, cluster: &Cluster<TwoPhaseSystem>) -> bool {
     let ghost = cluster.ghost();
-    // The ghost records past events. Its `of` maps each transaction to the index of the client's
-    // operation that it executes.
+    // The ghost records past events. Its `of` has the index of each transaction among the clients'
+    // requests, and `told` says whether the client was told of a commit or an abort.
     let is_first = |txn| ghost.of.get(txn) == Some(&0);
     let mut votes = ghost.voted.iter().filter(|((txn, _), _)| is_first(txn));
 
     match feature {
+        // A participant has executed its writes, and prepared them.
         UPGRADES | THREE_KEYS => votes.any(|(_, vote)| *vote == Vote::Yes),
-        LIMITS => ghost
+        // The transaction was aborted, as the lower limit demands.
+        LOWER_LIMIT => ghost
             .told
             .iter()
             .any(|(txn, commit)| is_first(txn) && !commit),
+        // A participant has only read. That happens only with `SKEW`: without it, the transaction
+        // writes both keys.
         _ if feature == SKEW.name => votes.any(|(_, vote)| *vote == Vote::ReadOnly),
+        // The other features are events, which the check counts itself.
         _ => true,
     }
 }

@@ -1,6 +1,15 @@
-//! The *ghost*: the history of a two-phase commit that its current state does not show. It has the
-//! votes, decisions, and responses to clients. The model checker updates it after each event of a
-//! node, and the properties read it.
+//! The *ghost* of the model of two-phase commit: a record of the votes, decisions and responses to
+//! clients.
+//!
+//! Nodes forget a transaction when it ends, so the nodes of a single state cannot show whether all
+//! decided the same. So each state of a search also has a `Ghost`. The model checker calls
+//! `observe` for each event of a node, which updates the ghost, and checks the rules of atomic
+//! commitment.
+//!
+//! The clients' requests are fixed in advance, in a *plan*, and `index` always means a position in
+//! that plan. Messages and disks do not carry the index. But keys hold lists, and the request with
+//! index `i` appends the number `i + 1` to a list. So the ghost finds the index in a transaction's
+//! operations (`plan_index`), or in its writes (`index_of_writes`).
 //!
 //! A decision counts once it is final: as a record on a participant's disk, or as a response to a
 //! client. A message does not count as a decision, because a late reply about a finished
@@ -13,16 +22,15 @@ use crate::{
 };
 use tribunal_machine::machine::{NodeId, Outcome};
 
-use super::{TwoPhaseSystem, plan_index};
+use super::{Participants, TwoPhaseSystem, plan_index};
 use tribunal_machine::sorted::{Map, Set};
 use tribunal_search::system::{Draft, NodeEvent, Violation};
 
 /// The recorded history. It covers only transactions that write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// For each transaction, the index of the *planned transaction* that it executes: the request
-    /// in the clients' fixed plan. A client that tries again after an abort causes several
-    /// transactions with one index.
+    /// For each transaction, the index of the request that it executes. A client that tries again
+    /// after an abort causes several transactions with one index.
     pub of: Map<TxnId, usize>,
     /// The first vote of each participant; for a coordinator, a yes is the record on its disk.
     pub voted: Map<(TxnId, NodeId), Vote>,
@@ -48,11 +56,12 @@ impl Ghost {
     }
 }
 
-/// Updates the ghost with one event of a node, and adds any violations to `broken`.
+/// Updates the ghost with one event of a node, and adds any violations to `broken`. A `Draft` is a
+/// copy-on-write reference, so the code below writes to the ghost only if a value changes.
 pub(super) fn observe(
     system: &TwoPhaseSystem,
     ghost: &mut Draft<'_, Ghost>,
-    seen: NodeEvent<'_, TwoPhase>,
+    event: NodeEvent<'_, TwoPhase>,
     broken: &mut Vec<Violation>,
 ) {
     let mut recorder = TxnRecorder {
@@ -60,9 +69,11 @@ pub(super) fn observe(
         ghost,
         broken,
     };
-    match seen {
+    match event {
         NodeEvent::Persisted { node, durable } => recorder.on_persisted(node, durable),
-        // The node has acted, and none of its outputs still waits for its disk.
+        // The node has taken a step, and none of its outputs still waits for its disk. Look at the
+        // transactions that it coordinates: it sends no `Execute` for its own keys, so the messages
+        // may never show the append that identifies a transaction.
         NodeEvent::Shown { after, .. } => {
             for (txn, coordinated) in after.coordinated() {
                 if let CoordinatorState::Executing { operations, .. } = coordinated {
@@ -76,7 +87,10 @@ pub(super) fn observe(
             Message::Decided { txn, commit: true } => recorder.check_durable(*txn, from),
             _ => {}
         },
-        NodeEvent::Answered { operation, outcome } => recorder.on_answered(operation, outcome),
+        NodeEvent::Answered {
+            operation: index,
+            outcome,
+        } => recorder.on_answered(index, outcome),
         NodeEvent::Crashed { node, durable } => recorder.on_crashed(node, durable),
     }
 }
@@ -93,12 +107,12 @@ impl TxnRecorder<'_, '_> {
         self.broken.push(Violation::new(property, why));
     }
 
-    /// Notes which planned transaction `txn` executes, if that is known.
-    fn identify(&mut self, txn: TxnId, operation: Option<usize>) {
-        if let Some(operation) = operation
+    /// Notes which request `txn` executes, if that is known.
+    fn identify(&mut self, txn: TxnId, index: Option<usize>) {
+        if let Some(index) = index
             && !self.ghost.of.contains_key(&txn)
         {
-            self.ghost.of.insert(txn, operation);
+            self.ghost.of.insert(txn, index);
         }
     }
 
@@ -132,15 +146,16 @@ impl TxnRecorder<'_, '_> {
         for txn in durable.commits.keys() {
             self.record_decision(*txn, node, true);
         }
+
         // A transaction that is no longer prepared has been decided. It committed if its writes are
         // in the store. The keys were locked until the decision, so no other transaction has
         // written them meanwhile.
-        let mine = self.ghost.prepared.iter();
-        let gone: Vec<(TxnId, bool)> = mine
+        let were_prepared = self.ghost.prepared.iter();
+        let newly_decided: Vec<(TxnId, bool)> = were_prepared
             .filter(|((txn, at), _)| *at == node && !durable.prepared.contains_key(txn))
             .map(|((txn, _), writes)| (*txn, is_written(durable, writes)))
             .collect();
-        for (txn, commit) in gone {
+        for (txn, commit) in newly_decided {
             self.ghost.prepared.remove(&(txn, node));
             self.record_decision(txn, node, commit);
         }
@@ -181,7 +196,7 @@ impl TxnRecorder<'_, '_> {
             self.report("AC1", why);
         }
         self.ghost.decided.insert((txn, node), commit);
-        let Some(operation) = self.ghost.of.get(&txn).copied() else {
+        let Some(index) = self.ghost.of.get(&txn).copied() else {
             return;
         };
         if self.ghost.told.get(&txn) == Some(&!commit) {
@@ -189,7 +204,7 @@ impl TxnRecorder<'_, '_> {
             self.report("AC2", why);
         }
         if commit {
-            self.check_votes(txn, operation);
+            self.check_votes(txn, index);
         }
     }
 
@@ -197,12 +212,13 @@ impl TxnRecorder<'_, '_> {
     fn dissenters(&self, txn: TxnId, commit: bool) -> impl Iterator<Item = NodeId> {
         let decided = self.ghost.decided.iter();
         decided
-            .filter(move |((of, _), decided)| *of == txn && **decided != commit)
+            .filter(move |((decided_txn, _), decided)| *decided_txn == txn && **decided != commit)
             .map(|((_, node), _)| *node)
     }
 
-    fn check_votes(&mut self, txn: TxnId, operation: usize) {
-        let [all, _] = self.system.participants(operation);
+    /// Checks AC3 for a committed transaction: every participant has agreed.
+    fn check_votes(&mut self, txn: TxnId, index: usize) {
+        let all = self.system.participants(index).all;
         let missing = all.into_iter().find(|node| !self.has_agreed(txn, *node));
         if let Some(node) = missing {
             let why = format!("{txn} has committed, but {node} has not voted yes");
@@ -215,59 +231,58 @@ impl TxnRecorder<'_, '_> {
     fn has_agreed(&self, txn: TxnId, node: NodeId) -> bool {
         let key = (txn, node);
         let vote = self.ghost.voted.get(&key);
+        let has_voted_for = matches!(vote, Some(Vote::Yes | Vote::ReadOnly));
         let only_reads = || {
-            self.ghost.of.get(&txn).is_some_and(|operation| {
-                let [_, writers] = self.system.participants(*operation);
-                !writers.contains(&node)
-            })
+            let index = self.ghost.of.get(&txn);
+            index.is_some_and(|index| !self.system.participants(*index).writers.contains(&node))
         };
-        matches!(vote, Some(Vote::Yes | Vote::ReadOnly)) || node == txn.coordinator && only_reads()
+        has_voted_for || (node == txn.coordinator && only_reads())
     }
 
     /// Records and checks a response. AC2: a client receives the decision. AC3: a commit needs all
     /// votes. AC4: a transaction with only yes votes is not aborted, unless there was a timeout. A
     /// crashed coordinator reports no abort, so AC4 needs no exception for it.
-    fn on_answered(&mut self, operation: usize, outcome: &Outcome<Committed>) {
+    fn on_answered(&mut self, index: usize, outcome: &Outcome<Committed>) {
         let commit = match outcome {
             Outcome::Ok(_) => true,
             Outcome::Never(_) => false,
             Outcome::Unknown(_) | Outcome::Redirect(_) => return,
         };
-        let txns = self.ghost.of.iter();
-        let mut mine: Vec<TxnId> = txns
-            .filter(|(_, of)| **of == operation)
+        let identified = self.ghost.of.iter();
+        let mut txns: Vec<TxnId> = identified
+            .filter(|(_, txn_index)| **txn_index == index)
             .map(|(txn, _)| *txn)
             .collect();
 
-        // After an abort, a client may begin a new transaction. The response is about the
-        // transactions that have none yet.
+        // After an abort, a client may send its request again, as a new transaction. So this
+        // response is about the request's transactions that have no response yet.
         let told = &self.ghost.told;
-        let contradicts = mine.iter().any(|txn| told.get(txn) == Some(&!commit));
-        mine.retain(|txn| !told.contains_key(txn));
-        if mine.is_empty() && contradicts {
+        let contradicts = txns.iter().any(|txn| told.get(txn) == Some(&!commit));
+        txns.retain(|txn| !told.contains_key(txn));
+        if txns.is_empty() && contradicts {
             let why = "a client receives a second, different answer".to_owned();
             return self.report("AC2", why);
         }
-        for txn in &mine {
+        for txn in &txns {
             self.ghost.told.insert(*txn, commit);
         }
 
-        let [all, writers] = self.system.participants(operation);
+        let Participants { all, writers } = self.system.participants(index);
         if commit && !writers.is_empty() {
-            for txn in &mine {
+            for txn in &txns {
                 self.check_durable(*txn, txn.coordinator);
             }
         }
         // True if the response has the text of an abort after a timeout.
         let is_late = *outcome == Outcome::Never(Reason::Late.told());
-        for txn in mine {
+        for txn in txns {
             let other = self.dissenters(txn, commit).next();
             if let Some(node) = other {
                 let why = format!("the response differs from the decision of {node} on {txn}");
                 self.report("AC2", why);
             }
             if commit {
-                self.check_votes(txn, operation);
+                self.check_votes(txn, index);
             } else if !is_late
                 && !self.ghost.denied.contains(&txn)
                 && all.iter().all(|node| self.has_agreed(txn, *node))
@@ -279,11 +294,10 @@ impl TxnRecorder<'_, '_> {
     }
 }
 
-/// Returns the index of the planned transaction with these writes. The last number that it appended
-/// identifies it.
+/// Returns the index of the request with these writes. A write holds the whole new list, whose last
+/// number is the one that the request has appended.
 fn index_of_writes(writes: &Writes) -> Option<usize> {
     writes.values().find_map(|value| match value {
-        // The planned transaction with index `i` appends `i + 1`.
         Value::List(list) => usize::try_from(*list.last()?).ok()?.checked_sub(1),
         Value::Number(_) => None,
     })

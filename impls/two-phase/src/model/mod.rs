@@ -1,5 +1,27 @@
-//! The model of two-phase commit: its transactions, settings, properties and searches, for the
-//! model checker and the simulator.
+//! Two-phase commit as a system for `tribunal check` and `tribunal simulate`.
+//!
+//! The model checker supplies the network, the disks and the faults. `TwoPhaseSystem` supplies the
+//! rest, by implementing `ModelSystem`: the nodes' configurations, the clients' transactions, the
+//! properties, and the searches.
+//!
+//! # The transactions
+//!
+//! The clients' transactions are fixed in advance, in a *plan*. They use two keys with lists, A and
+//! B (`KEYS`), and one key with a number, N. The transaction with index `i` appends `i + 1` to a
+//! list, so that its messages and writes can be traced back to it. Two settings select the
+//! transactions:
+//!
+//! | `kinds` | `skew` | transactions |
+//! |---|---|---|
+//! | 0 | 0 | each appends to A and B |
+//! | 0 | 1 | in turn: read A and append to B; read B and append to A |
+//! | 1 to 3 | | the three kinds below in turn, beginning with that one |
+//! | 4 to 11 | | a pseudo-random mix, which is different for each value |
+//! | 12 | | two that must abort, and then a mix |
+//!
+//! 1. Read A, append to A twice, and read A again. This upgrades a lock.
+//! 2. Add 1 to N, append to B, read B, and append to A. This writes three keys.
+//! 3. Append to A, and subtract 1 from N. This aborts if N would fall below 0.
 
 mod beliefs;
 mod describe;
@@ -39,7 +61,7 @@ use tribunal_search::system::{
 pub struct TwoPhaseSystem {
     bounds: Bounds,
     bug: Option<Wrong>,
-    /// The transactions of a workload, which replace the planned ones.
+    /// In a simulation, the random transactions of a workload, which replace the planned ones.
     adopted: Vec<Vec<Operation>>,
 }
 
@@ -61,6 +83,12 @@ const KEYS: [Key; 2] = [1, 2];
 /// A key with a number, on a third node if there is one.
 const NUMBER_KEY: Key = 3;
 
+// Values of the setting `KINDS`, as in the table at the top.
+const ONE_KIND: u8 = 0;
+const UPGRADING_FIRST: u8 = 1;
+const THREE_KEYS_FIRST: u8 = 2;
+const SUBTRACTING_FIRST: u8 = 3;
+
 /// The first value of [`KINDS`] that selects a mix of reads and writes.
 const MIXED: u8 = 4;
 
@@ -69,8 +97,8 @@ const MIXED: u8 = 4;
 const DOOMED: u8 = 12;
 
 /// The number that a planned transaction appends, which identifies it.
-fn txn_marker(operation: usize) -> i64 {
-    operation as i64 + 1
+fn txn_marker(index: usize) -> i64 {
+    index as i64 + 1
 }
 
 /// Returns the index of the planned transaction with these operations, if they append.
@@ -85,6 +113,7 @@ fn read(key: Key) -> Operation {
     Operation::Read { key }
 }
 
+/// Returns an addition to the number, which aborts its transaction if the sum is below `at_least`.
 fn add(amount: i64, at_least: Option<i64>) -> Operation {
     Operation::Add {
         key: NUMBER_KEY,
@@ -100,7 +129,7 @@ fn may_fall_too_low(operation: &Operation) -> bool {
 /// Returns a transaction as varied as those of runs. It reads and writes any keys, and appends to
 /// at least one.
 fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
-    // Use the digits of a hash as repeatable random choices.
+    // Use the digits of a hash as repeatable random choices: `below(n)` is a number below `n`.
     let mut drawn = content_hash(mix.into(), &index);
     let mut below = |count: u64| {
         let digit = drawn % count;
@@ -113,6 +142,7 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
     };
     let [one, other] = KEYS;
     let number = [add(1, None), add(-1, Some(0)), add(2, Some(1))][below(3)].clone();
+    // For each key, choose whether to read it, write it, do both, or leave it alone.
     let mut parts = [append(one), append(other), number].map(|write| {
         let read = read(write.key());
         match below(5) {
@@ -132,12 +162,21 @@ fn mixed_txn(mix: u8, index: usize) -> Vec<Operation> {
     operations
 }
 
+/// The nodes that take part in a transaction.
+struct Participants {
+    /// The owners of all its keys.
+    all: BTreeSet<NodeId>,
+    /// The owners of the keys that it writes.
+    writers: BTreeSet<NodeId>,
+}
+
 impl TwoPhaseSystem {
-    /// Returns whether the properties about *beliefs*, which compare what a node assumes of another
-    /// with the truth, are checked only if `--property` names them. A false belief fails early, and
-    /// would end the search before a seeded bug does the harm that the catalogue lists.
-    fn waits_for_harm(&self) -> bool {
-        self.bug.is_some()
+    /// Returns whether the properties about *beliefs* are checked by default. They compare what a
+    /// node assumes of another with the truth. A search ends at its first violation, and with a
+    /// seeded bug, a false belief would end it before the bug does the harm that it is known for.
+    /// So these properties are then checked only if `--property` names them.
+    fn checks_beliefs(&self) -> bool {
+        self.bug.is_none()
     }
 
     fn kinds(&self) -> u8 {
@@ -153,40 +192,37 @@ impl TwoPhaseSystem {
         let append = |key| Operation::Append { key, value };
         let [one, other] = KEYS;
         match (self.kinds(), index) {
-            (DOOMED, 0) => return vec![append(one), Operation::Write { key: one, value }],
-            (DOOMED, 1) => return vec![append(other), add(i64::MAX, None), add(i64::MAX, None)],
-            _ => {}
+            (DOOMED, 0) => vec![append(one), Operation::Write { key: one, value }],
+            (DOOMED, 1) => vec![append(other), add(i64::MAX, None), add(i64::MAX, None)],
+            (mix @ MIXED.., _) => mixed_txn(mix, index),
+            (first_kind @ UPGRADING_FIRST..=SUBTRACTING_FIRST, _) => {
+                // The kinds are numbered from 1, and these arms from 0.
+                match (usize::from(first_kind) - 1 + index) % 3 {
+                    0 => vec![read(one), append(one), append(one), read(one)],
+                    1 => vec![add(1, None), append(other), read(other), append(one)],
+                    _ => vec![append(one), add(-1, Some(0))],
+                }
+            }
+            (ONE_KIND, _) if self.bounds.setting(Self::settings(), SKEW.name) == 0 => {
+                vec![append(one), append(other)]
+            }
+            (ONE_KIND, _) => match index % 2 {
+                0 => vec![read(one), append(other)],
+                _ => vec![read(other), append(one)],
+            },
         }
-        if self.kinds() >= MIXED {
-            return mixed_txn(self.kinds(), index);
-        }
-        // With `kinds` from 1 to 3, three kinds take turns, beginning with that one.
-        let first = usize::from(self.kinds());
-        match first.checked_sub(1).map(|first| (first + index) % 3) {
-            None => {}
-            Some(0) => return vec![read(one), append(one), append(one), read(one)],
-            Some(1) => return vec![add(1, None), append(other), read(other), append(one)],
-            Some(_) => return vec![append(one), add(-1, Some(0))],
-        }
-        if self.bounds.setting(Self::settings(), SKEW.name) == 0 {
-            return vec![append(one), append(other)];
-        }
-        let (seen, written) = match index % 2 {
-            0 => (one, other),
-            _ => (other, one),
-        };
-        vec![read(seen), append(written)]
     }
 
-    /// Returns the owners of the planned transaction's keys, and the owners of the keys that it
-    /// writes.
-    fn participants(&self, operation: usize) -> [BTreeSet<NodeId>; 2] {
+    /// Returns the participants of the planned transaction with this index.
+    fn participants(&self, index: usize) -> Participants {
         let config = self.config(NodeId(1));
-        let operations = self.transaction(operation);
+        let operations = self.transaction(index);
         let owner = |operation: &Operation| config.owner(operation.key());
         let writes = operations.iter().filter(|operation| !operation.is_read());
-        let all = operations.iter().map(owner).collect();
-        [all, writes.map(owner).collect()]
+        Participants {
+            all: operations.iter().map(owner).collect(),
+            writers: writes.map(owner).collect(),
+        }
     }
 }
 
@@ -198,10 +234,11 @@ impl ModelSystem for TwoPhaseSystem {
 
     const NAME: &'static str = TwoPhase::NAME;
     const ABOUT: &'static str = TwoPhase::ABOUT;
-    /// Promises that the state machine and its properties meet the conditions of all reductions, so
-    /// that a search may skip more states.
+    /// Promises that the state machine and its properties meet the conditions of all shortcuts by
+    /// which a search skips redundant states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
-    /// The generated searches take less time than the predefined ones.
+    /// The number of states that all generated searches (see `bases`) together may use. With this
+    /// many, they take less time than the predefined searches.
     const GENERATED_STATES: Option<u64> = Some(2_000_000);
     const UNSEARCHED: Option<&'static str> = Some("a fourth key, retries of clients");
 
@@ -220,10 +257,13 @@ impl ModelSystem for TwoPhaseSystem {
             .with(Limit::Crashes, 1)
     }
 
+    /// Returns the predefined searches.
     fn profiles() -> Vec<Profile> {
         profiles::profiles()
     }
 
+    /// Returns the minimal searches from which a default check generates further ones, by adding
+    /// *features*: kinds of events, or kinds of transactions.
     fn bases() -> Vec<Profile> {
         features::bases()
     }
@@ -232,6 +272,7 @@ impl ModelSystem for TwoPhaseSystem {
         features::features()
     }
 
+    /// Returns whether a feature has had an effect in this state.
     fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
         features::shows(feature, cluster)
     }
@@ -247,6 +288,7 @@ impl ModelSystem for TwoPhaseSystem {
         }
     }
 
+    /// Returns the bounds below which a property cannot fail, and is reported as not tested.
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Deadlock Freedom" => &[(Limit::Operations, 2)],
@@ -284,26 +326,26 @@ impl ModelSystem for TwoPhaseSystem {
     /// Plans the writing transactions, each by a separate client, and then transactions that read
     /// all keys.
     fn plan(&self) -> Vec<ClientOp<Vec<Operation>>> {
-        let changes = usize::from(self.bounds.get(Limit::Operations));
+        let writes = usize::from(self.bounds.get(Limit::Operations));
         let reads = usize::from(self.bounds.get(Limit::Reads));
         let mut read_all = KEYS.map(read).to_vec();
         read_all.extend((self.kinds() >= MIXED).then(|| read(NUMBER_KEY)));
         let planned = |client: usize| ClientOp {
             client,
-            operation: match client < changes {
+            operation: match client < writes {
                 true => self.transaction(client),
                 false => read_all.clone(),
             },
-            read: client >= changes,
+            read: client >= writes,
             // Each read begins only after the previous one has. All reads are equal, so other
             // orders add nothing.
-            follows: (client > changes).then(|| client - 1),
+            follows: (client > writes).then(|| client - 1),
         };
-        (0..changes + reads).map(planned).collect()
+        (0..writes + reads).map(planned).collect()
     }
 
-    /// Adopts a workload's transaction if it has only reads and appends: the appended number
-    /// identifies a transaction.
+    /// Accepts a workload's random transaction for a simulation, if it has only reads and appends.
+    /// The appended numbers are replaced with the one that identifies the transaction.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Vec<Operation>> {
         let value = txn_marker(index);
         let marked = |operation| match operation {
@@ -320,14 +362,15 @@ impl ModelSystem for TwoPhaseSystem {
         Transaction(operations.clone())
     }
 
-    /// A retry is a new transaction, so both attempts could commit.
+    /// Forbids a retry while the outcome is unknown. It would be a new transaction, so both
+    /// attempts could commit.
     fn may_retry(&self, _: &Vec<Operation>) -> bool {
         false
     }
 
     /// Returns whether a client begins the transaction again after an abort, as wait-die expects.
-    /// Unlike a retry, that is safe, because the first attempt cannot commit. It would not help a
-    /// transaction whose sum falls below its limit.
+    /// That is safe, because the first attempt cannot commit. But a transaction that subtracts is
+    /// not repeated: if its sum was below the limit, it would only abort again.
     fn may_renew(&self, operations: &Vec<Operation>) -> bool {
         !operations.iter().any(may_fall_too_low)
     }
@@ -336,6 +379,8 @@ impl ModelSystem for TwoPhaseSystem {
         Limit::Timers
     }
 
+    /// Records an event in the *ghost*, the model's memory of past votes and decisions, and checks
+    /// it.
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
@@ -349,6 +394,7 @@ impl ModelSystem for TwoPhaseSystem {
         true
     }
 
+    /// Checks the rules about a single step of a node.
     fn judge_step(
         &self,
         node: NodeId,
@@ -360,15 +406,17 @@ impl ModelSystem for TwoPhaseSystem {
 
     fn properties(&self) -> Vec<Property<Self>> {
         let mut all = properties::properties();
-        if !self.waits_for_harm() {
+        if self.checks_beliefs() {
             all.extend(beliefs::properties());
         }
         all
     }
 
+    /// Returns the properties that are checked only if `--property` names them: those that
+    /// two-phase commit is known not to have, and those that `properties` leaves out.
     fn weaknesses(&self) -> Vec<Property<Self>> {
         let mut all = properties::weaknesses();
-        if self.waits_for_harm() {
+        if !self.checks_beliefs() {
             all.extend(beliefs::properties());
         }
         all
@@ -393,15 +441,19 @@ impl ModelSystem for TwoPhaseSystem {
     }
 
     /// Returns whether the nodes in `core`, which are alive and connected, must serve clients. No
-    /// key has a copy, so that takes all nodes.
+    /// key has a copy, so that takes all nodes. The transactions must also fit the setting `limit`,
+    /// because the nodes refuse longer ones.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         let operations_max = self.config(NodeId(1)).operations_max;
         let fits = |index| self.transaction(index).len() <= operations_max;
         core.len() == cluster.size() && (0..self.bounds.get(Limit::Operations).into()).all(fits)
     }
 
+    /// Checks, at the end of a simulation, that no node still takes part in a transaction,
+    /// coordinates one, or remembers a commit for other participants.
     fn left_behind(&self, cluster: &Cluster<Self>, _: &[NodeId]) -> Judgement {
         let is_busy = |node: &NodeId| {
+            // `believed` returns a node's state in memory.
             let machine = cluster.believed(*node);
             !machine.participations().is_empty()
                 || !machine.coordinated().is_empty()

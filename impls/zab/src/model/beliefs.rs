@@ -1,23 +1,37 @@
-//! Properties that compare a node's beliefs about another node with what that node has done.
+//! Properties of Zab's model that compare a node's beliefs about another node with the truth.
 //!
-//! | belief about the other node | if the other node restarts | if its message is late |
+//! A node acts on what it has heard: a leader counts promises and acknowledgements, and a voter
+//! counts votes. A false belief is a bug long before it loses data, so these properties find bugs
+//! in smaller searches than the properties about data do.
+//!
+//! The truth is on the other node's disk. That has two epochs: `accepted` is the latest that the
+//! node has promised, and `current` is the latest whose leader's history it has taken over, or
+//! *entered*. Neither ever goes back, and neither does the history within an epoch. So the disk
+//! shows what the node has done. Only votes are not on disk. They are in the *ghost*, the model's
+//! record of past events, but only in searches with the setting `settle-late`, because they add
+//! many states.
+//!
+//! # Why the beliefs hold in correct Zab
+//!
+//! A belief could become false if the other node restarts, or if its message arrives late. The
+//! table says why neither does harm. A *session* is a connection, which delivers in order until it
+//! breaks; a restart breaks it. A node's own restart erases all of its beliefs.
+//!
+//! | a node believes that it knows | if the other node restarts | if the message is late |
 //! |---|---|---|
-//! | its vote, and the leader that it follows | dropped with the session | a vote counts only in its round |
-//! | the history of a candidate | was durable before the vote | discovery compares it again |
-//! | its accepted epoch, in FOLLOWERINFO | dropped with the session | can only have risen |
-//! | its promise | stays, because it is durable | precedes its next FOLLOWERINFO |
-//! | the end of its history | dropped with the session | precedes its next FOLLOWERINFO |
-//! | its acknowledgements | dropped with the session | precede its next ACK-NEWLEADER |
-//! | the epoch of the leader | was durable before NEWEPOCH | names an earlier attempt |
-//! | it was heard from | forgotten at the next check | keeps a leader for one more check |
+//! | a peer's vote, and its leader | the node drops them with the session | a vote counts only in its round |
+//! | a candidate's history | the history was durable before the vote left | discovery compares the histories again |
+//! | a follower's accepted epoch, from FOLLOWERINFO | the leader drops it with the session | the true epoch can only be higher |
+//! | a follower's promise | the promise is durable | it arrives before the follower's next FOLLOWERINFO |
+//! | the end of a follower's history | the leader drops it with the session | it arrives before the follower's next FOLLOWERINFO |
+//! | a follower's acknowledgements | the leader drops them with the session | they arrive before the follower's next ACK-NEWLEADER |
+//! | its leader's epoch | the epoch was durable before NEWEPOCH left | NEWEPOCH names the attempt to follow that it answers, so an old one is ignored |
+//! | that a follower is alive | the leader forgets that at its next quorum check | the leader stays for one more check |
 //!
-//! A node's own restart erases all of these beliefs. A node's epochs never go back on its disk, and
-//! neither does its history within an epoch, so the disk shows what the node has done. Only votes
-//! need the ghost, the model checker's record of past events. The last row only decides when a
-//! leader steps down, which every simulation checks at its end.
+//! No property here checks the last row. It only decides when a leader steps down, which every
+//! simulation checks at its end.
 //!
-//! The setting `settle-late` makes an election wait for a better vote. Only searches with that
-//! setting record all votes in the ghost.
+//! The type parameter `A: Scope` says whether all of Zab is checked, or only its elections.
 
 use crate::election::Vote;
 use crate::{Durable, FollowerInfo, FollowerPhase, LeaderPhase, Learner, Role, Zab, Zxid};
@@ -81,7 +95,8 @@ fn both_ways<A: Scope>(
     check: fn(&Zab, NodeId, &Durable) -> Judgement,
 ) -> Judgement {
     for (node, peer) in [(one, other), (other, one)] {
-        // Skip a node whose outputs still wait for its disk: no other node has seen its state yet.
+        // `shown` returns a node's state machine, or `None` while its outputs wait for its disk. No
+        // other node has seen such a state yet, so all checks here skip it.
         if let Some(zab) = cluster.shown(node) {
             check(zab, peer, cluster.durable(peer)).map_err(|why| format!("{node} {why}"))?;
         }
@@ -89,6 +104,7 @@ fn both_ways<A: Scope>(
     Ok(())
 }
 
+/// Checks the votes that `node` counts in an election, and its vote for itself.
 fn check_votes<A: Scope>(
     system: &ZabModel<A>,
     cluster: &Cluster<ZabModel<A>>,
@@ -130,6 +146,7 @@ fn check_votes<A: Scope>(
     }
 }
 
+/// Checks that the quorums by which a leader has advanced exist on the nodes' disks.
 fn check_quorums<A: Scope>(
     system: &ZabModel<A>,
     cluster: &Cluster<ZabModel<A>>,
@@ -205,6 +222,8 @@ fn check_promise(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
     Ok(())
 }
 
+/// Checks `learner`, which is the record that `zab` keeps of its follower `peer`, against that
+/// follower's disk.
 fn check_learner(zab: &Zab, peer: NodeId, learner: Learner, disk: &Durable) -> Judgement {
     if !zab.links.contains_key(&peer) {
         return Err(format!(
@@ -222,7 +241,9 @@ fn check_learner(zab: &Zab, peer: NodeId, learner: Learner, disk: &Durable) -> J
         ));
     }
 
-    // After a promise, only a leader of that epoch or a later one changes the history.
+    // A promise reports the end of the follower's history. Only a leader of that epoch or a later
+    // one may then change the history. So the end must stay the same until the follower enters the
+    // epoch.
     let last = disk.history.last();
     match learner {
         Learner::Promised(believed) if disk.current < epoch && believed != last => Err(format!(
@@ -241,9 +262,10 @@ fn check_copy(zab: &Zab, peer: NodeId, disk: &Durable) -> Judgement {
         return Ok(());
     };
 
-    // A later leader may have replaced the history since.
+    // If the peer has entered a later epoch, its new leader may have replaced the history.
     let epoch = zab.current;
-    if disk.current > epoch || disk.current == epoch && has_copy(zab, disk, zxid) {
+    let has_moved_on = disk.current > epoch;
+    if has_moved_on || (disk.current == epoch && has_copy(zab, disk, zxid)) {
         return Ok(());
     }
     Err(format!(
@@ -257,7 +279,8 @@ fn has_copy(leader: &Zab, disk: &Durable, end: Zxid) -> bool {
     let own = leader.history.between(base, end);
     let copied = disk.history.between(base, end);
 
-    // Compare only the last transaction. Earlier ones were compared when they were the last, or
-    // will be at their delivery.
+    // Compare only the number of transactions and the last one. This check has compared an earlier
+    // transaction in the state in which that was the last. If there was no such state, Agreement
+    // compares it when the follower delivers it.
     disk.history.last() >= end && own.len() == copied.len() && own.last() == copied.last()
 }

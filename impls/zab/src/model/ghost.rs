@@ -1,6 +1,13 @@
-//! The *ghost*: the history of a Zab cluster that its current state does not show. It has the
-//! leaders, proposals and deliveries. A node *delivers* a transaction when it applies it. The model
-//! checker updates the ghost after each event of a node, and the properties read it.
+//! The *ghost* of Zab's model: a record of past events that the nodes themselves forget.
+//!
+//! Most of the paper's properties are about everything that was ever broadcast or *delivered*,
+//! which means applied to a node's store. The nodes of a single state do not show that. So each
+//! state of a search also has a `Ghost`, with all leaders, proposals and deliveries so far. The
+//! model checker calls `observe` for each event of a node, which updates the ghost, and checks
+//! those properties.
+//!
+//! A node's *history* is its log. Its *base* is the last transaction that a compaction has deleted.
+//! The type parameter `A: Scope` says whether all of Zab is checked, or only its elections.
 
 use std::ops::Bound::{Excluded, Included};
 use std::ptr;
@@ -23,8 +30,11 @@ pub struct Ghost {
     pub broadcast: Map<Zxid, Call>,
     /// The transactions that some node has delivered.
     pub delivered: Map<Zxid, Call>,
-    /// The last transaction that was compacted in the step of its first delivery, so that the ghost
-    /// never saw it.
+    /// The last transaction that is missing from `delivered`, or zero if none is.
+    ///
+    /// The ghost reads deliveries from the nodes' histories. A node can deliver a transaction and
+    /// compact it away before the ghost has looked. The ghost then cannot compute the expected
+    /// data, so it stops checking stores, snapshots and the values of reads.
     pub unseen: Zxid,
     /// The votes that were sent, each with its election round and its voter.
     pub(super) cast: Set<(u64, NodeId, Vote)>,
@@ -47,14 +57,15 @@ impl Primary {
     }
 }
 
-/// Updates the ghost with one event of a node, and adds any violations to `broken`.
+/// Updates the ghost with one event of a node, and adds any violations to `broken`. A `Draft` is a
+/// copy-on-write reference, so the search copies the ghost only if this writes to it.
 pub(super) fn observe<A: Scope>(
     system: &ZabModel<A>,
     ghost: &mut Draft<'_, Ghost>,
-    seen: NodeEvent<'_, Zab>,
+    event: NodeEvent<'_, Zab>,
     broken: &mut Vec<Violation>,
 ) {
-    if seen.shows_nothing_new() {
+    if event.shows_nothing_new() {
         return;
     }
 
@@ -63,11 +74,12 @@ pub(super) fn observe<A: Scope>(
         ghost,
         broken,
     };
-    match seen {
+    match event {
         NodeEvent::Persisted { node, durable } => {
             recorder.record_proposals(node, durable.accepted, &durable.history)
         }
-        // The node has acted, and none of its outputs still waits for its disk.
+        // The node has taken a step, and none of its outputs still waits for its disk. `before` is
+        // its state before that step. It is `None` at a start, and after a wait for the disk.
         NodeEvent::Shown {
             node,
             before,
@@ -174,12 +186,13 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             let epoch = txns[0].zxid.epoch;
             let is_own = match self.ghost.primaries.get(&epoch) {
                 Some(primary) => primary.node == node,
-                // The ghost sees a leader only once none of its outputs waits for the disk. Outputs
-                // leave in order, so an unfinished write, such as a snapshot, can delay that until
-                // after a proposal.
+                // No leader of this epoch is recorded yet. The ghost records a leader only once
+                // none of its outputs waits for the disk, and a slow write, such as a snapshot, can
+                // delay that until the leader has proposed. So recognise the leader by its promise:
+                // only the leader has promised the epoch to itself.
                 None => accepted == Promise { epoch, to: node },
             };
-            if is_own && !begins_with(&self.ghost.broadcast, txns) {
+            if is_own && !has_all_in_sequence(&self.ghost.broadcast, txns) {
                 txns.iter().for_each(|txn| self.record_proposal(txn));
             }
         }
@@ -208,21 +221,24 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     /// Records the deliveries of a node, and checks that they are a prefix of all deliveries.
     fn record_deliveries(&mut self, node: NodeId, before: Option<&History>, after: &Zab) {
         let (base, committed) = (after.history().base(), after.committed());
-        let mine = after.history().between(base, committed);
+        let delivered_here = after.history().between(base, committed);
+        // The node has compacted transactions that the ghost does not have yet.
         if base > self.last_delivered() {
             self.record_compacted(node, before, base);
         }
         // In the common case, the ghost already has exactly these deliveries.
         let range = (Excluded(base), Included(committed.max(base)));
         let known = self.ghost.delivered.range(range);
-        if known.eq(mine.iter().map(|txn| (&txn.zxid, &txn.call))) && has_no_gap(base, mine) {
+        if known.eq(delivered_here.iter().map(|txn| (&txn.zxid, &txn.call)))
+            && has_no_gap(base, delivered_here)
+        {
             return;
         }
 
         // Report the transactions that other nodes delivered and this node skipped.
         let others = self.ghost.delivered.range(range).map(|(zxid, _)| *zxid);
         let skipped: Vec<Zxid> = others
-            .filter(|zxid| !mine.iter().any(|txn| txn.zxid == *zxid))
+            .filter(|zxid| !delivered_here.iter().any(|txn| txn.zxid == *zxid))
             .collect();
         for zxid in skipped {
             let why = match zxid == committed {
@@ -231,18 +247,19 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             };
             self.report("Total Order", why);
         }
-        let may_skip = !has_no_gap(base, mine);
-        for txn in mine {
-            if may_skip {
-                self.check_leader_order(node, txn.zxid, base, mine);
+
+        let has_gap = !has_no_gap(base, delivered_here);
+        for txn in delivered_here {
+            if has_gap {
+                self.check_leader_order(node, txn.zxid, base, delivered_here);
             }
             self.record_delivery(node, txn);
         }
     }
 
     /// Checks Local Primary Order: a leader's transactions are delivered in order and without gaps.
-    fn check_leader_order(&mut self, node: NodeId, zxid: Zxid, base: Zxid, mine: &[Txn]) {
-        let has = |other: Zxid| other <= base || mine.iter().any(|txn| txn.zxid == other);
+    fn check_leader_order(&mut self, node: NodeId, zxid: Zxid, base: Zxid, delivered_here: &[Txn]) {
+        let has = |other: Zxid| other <= base || delivered_here.iter().any(|txn| txn.zxid == other);
         let first = Zxid { counter: 0, ..zxid };
         let broadcast = &self.ghost.broadcast;
         let skipped = broadcast.range(first..zxid).find(|(it, _)| !has(**it));
@@ -255,25 +272,29 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
     /// Records the transactions that a node delivered and compacted in one step. They are taken
     /// from its previous history.
     fn record_compacted(&mut self, node: NodeId, before: Option<&History>, base: Zxid) {
-        let gone = before.map_or(&[][..], |before| before.between(before.base(), base));
+        let compacted = before.map_or(&[][..], |before| before.between(before.base(), base));
         // The previous history does not reach `base`, so some deliveries stay unknown.
-        if gone.last().is_none_or(|txn| txn.zxid != base) {
+        if compacted.last().is_none_or(|txn| txn.zxid != base) {
             self.ghost.unseen = base;
             return;
         }
-        let began = before.map_or(Zxid::default(), History::base);
-        for txn in gone {
-            self.check_leader_order(node, txn.zxid, began, gone);
+        let previous_base = before.map_or(Zxid::default(), History::base);
+        for txn in compacted {
+            self.check_leader_order(node, txn.zxid, previous_base, compacted);
             self.record_delivery(node, txn);
         }
     }
 
+    /// The last transaction that any node has delivered, even if the ghost has missed its content.
     fn last_delivered(&self) -> Zxid {
         let last = self.ghost.delivered.last_key_value();
         last.map_or(Zxid::default(), |(zxid, _)| *zxid)
             .max(self.ghost.unseen)
     }
 
+    /// Records that `node` has delivered `txn`. If another node did so earlier, checks that both
+    /// agree. If this is its first delivery, checks that it comes after all others, and that it was
+    /// broadcast.
     fn record_delivery(&mut self, node: NodeId, txn: &Txn) {
         let (zxid, call) = (txn.zxid, &txn.call);
         match self.ghost.delivered.get(&zxid) {
@@ -339,6 +360,8 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
             let why = format!("{node} has other data at {committed} than its deliveries lead to");
             self.report("Prefix Consistency", why);
         }
+
+        // `head` is the last transaction of the snapshot, and zero if the node has none.
         let Snapshot { head, parts } = after.snapshot();
         let is_new = before.is_none_or(|before| !has_same_snapshot(before, after));
         let wrong = if *head == Zxid::default() {
@@ -356,14 +379,16 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         self.report("Snapshot Integrity", why);
     }
 
-    /// Checks a response. Local Reads: the value is the result of all deliveries up to the zxid.
-    /// The responding node may be ahead of the recorded deliveries. Session Order: the zxid is not
-    /// older than the one that the client has seen.
+    /// Checks the response to a client's operation, which names the zxid that it reflects.
+    ///
+    /// - Session Order: the zxid is not older than the latest one that the client has seen.
+    /// - Local Reads: the value is the result of all deliveries up to the zxid.
     fn check_read(&mut self, operation: usize, reply: &Reply) {
         let Reply { zxid, answer } = reply;
+        // The model's requests are fixed before the search, and cannot depend on earlier responses.
+        // So some clients simply claim to have seen the first transaction. A real client could have
+        // seen it only once it was delivered, so the claim counts only from then on.
         let seen = self.system.seen_before(operation);
-        // The client's `seen` is fixed in advance. It counts only once that transaction has really
-        // been delivered.
         if *zxid < seen && seen <= self.last_delivered() {
             let why = format!("a client that has seen {seen} received data as of {zxid}");
             self.report("Session Order", why);
@@ -371,17 +396,20 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
         let Answer::Value(value) = answer else {
             return;
         };
+        // The value cannot be computed if the ghost has missed a delivery, or if the responding
+        // node is ahead of the recorded deliveries.
         if self.ghost.unseen > Zxid::default() || *zxid > self.last_delivered() {
             return;
         }
-        let there = self.expected_store(*zxid).read(KEY);
-        if there != *value {
-            let (value, there) = (value_text(*value), value_text(there));
-            let why = format!("{value} was read as of {zxid}, where it was {there}");
+        let expected = self.expected_store(*zxid).read(KEY);
+        if expected != *value {
+            let (value, expected) = (value_text(*value), value_text(expected));
+            let why = format!("{value} was read as of {zxid}, where it was {expected}");
             self.report("Local Reads", why);
         }
     }
 
+    /// Returns the store that the deliveries up to `last` produce.
     fn expected_store(&self, last: Zxid) -> Store {
         self.advance(self.system.first_store.clone(), Zxid::default(), last)
     }
@@ -397,7 +425,7 @@ impl<A: Scope> ZabRecorder<'_, '_, A> {
 }
 
 /// Returns whether `known` has these transactions, one after the other.
-fn begins_with(known: &Map<Zxid, Call>, txns: &[Txn]) -> bool {
+fn has_all_in_sequence(known: &Map<Zxid, Call>, txns: &[Txn]) -> bool {
     let known = known.range(txns[0].zxid..).take(txns.len());
     known.eq(txns.iter().map(|txn| (&txn.zxid, &txn.call)))
 }

@@ -1,9 +1,14 @@
-//! The properties of progress: the states that a Zab cluster must be able to reach once faults have
-//! ended.
+//! The liveness properties of Zab's model. Each says that once faults have ended, the cluster can
+//! still reach a good state.
 //!
-//! A `Recovery` looks for a path without faults from each `from` state to a `to` state, within the
-//! bounds that `grant` returns. With `repairs`, stopped nodes restart first. With `exists`, such a
-//! path must exist.
+//! Each is a `Recovery`: from every state of a search in which `from` holds, the checker looks for
+//! a path without faults to a state in which `to` holds. `grant` returns the bounds of that path.
+//! With `repairs`, stopped nodes restart first. `exists: true` demands that there is such a path;
+//! `false` would demand that there is none.
+//!
+//! `cluster.shown(node)` returns a node's state machine, or `None` while its outputs wait for its
+//! disk, because no other node has seen that state yet. The type parameter `A: Scope` says whether
+//! all of Zab is checked, or only its elections.
 
 use crate::{Role, Zab};
 use tribunal_machine::NodeId;
@@ -22,11 +27,18 @@ const TERMINATION: &str = "Termination";
 /// steps down begins a second round, and other nodes may still be in an earlier round.
 const RECOVERY_ROUNDS: u8 = 3;
 
+/// Returns the liveness properties of `zab`. The system `zab-election` has `termination` instead.
 pub(super) fn properties<A: Scope>() -> [Property<ZabModel<A>>; 3] {
     [catches_up(), answers_clients(), goes_on()]
 }
 
-/// Describes the cases in which `property` is not checked, for the report.
+/// Describes the cases in which `property` is not checked. The text completes a line of the report,
+/// such as "judged in 7 of 9 states; not …". It names these settings:
+///
+/// - `check-quorum`: a leader that cannot reach a quorum steps down.
+/// - `settle-late`: an election waits for a better vote. Only with this setting does the model
+///   record all votes, so that it can compare the counted votes with those that were sent.
+/// - `counter-max`: an epoch has only this many zxids.
 pub(super) fn exemption(property: &str) -> Option<&'static str> {
     Some(match property {
         GOES_ON => "where all nodes run, or no quorum does",
@@ -39,8 +51,6 @@ pub(super) fn exemption(property: &str) -> Option<&'static str> {
             "without a quorum of voters, nor without check-quorum, where a leader may wait forever \
              for a silent follower"
         }
-        // Votes are compared with those that were sent only if elections wait for a better vote
-        // (`settle-late`).
         "Counted Votes Were Cast" => "in full without settle-late",
         LEADER_STAYS => "with counter-max, which makes leaders step down",
         _ => return None,
@@ -55,8 +65,11 @@ fn catches_up<A: Scope>() -> Property<ZabModel<A>> {
         check: Check::Recoverable(Recovery {
             from: |_, _| true,
             to: |_, cluster| {
-                leaders(cluster)
-                    .any(|(_, leader)| cluster.nodes().all(|node| is_level(cluster, node, leader)))
+                leaders(cluster).any(|(_, leader)| {
+                    cluster
+                        .nodes()
+                        .all(|node| has_caught_up(cluster, node, leader))
+                })
             },
             goal: "a cluster in which all have delivered the same",
             grant: election_bounds,
@@ -66,8 +79,11 @@ fn catches_up<A: Scope>() -> Property<ZabModel<A>> {
     }
 }
 
-/// No client waits forever. Sessions lose nothing, so this property allows no timeout. Another
-/// election would hide a lost proposal or commit, and tell the client that the outcome is unknown.
+/// No client waits forever.
+///
+/// The path may have no timeout. A connection between two nodes loses no message unless it breaks,
+/// so correct Zab needs none. And a timeout would hide a bug that loses a proposal or a commit: the
+/// leader would step down, and respond that the outcome is unknown.
 fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
     Property {
         name: IS_ANSWERED,
@@ -75,7 +91,7 @@ fn answers_clients<A: Scope>() -> Property<ZabModel<A>> {
                 waiting clients, and its followers can deliver its whole history",
         check: Check::Recoverable(Recovery {
             from: |_, _| true,
-            to: |_, cluster| !cluster.is_awaited() && are_followers_level(cluster),
+            to: |_, cluster| !cluster.is_awaited() && have_followers_caught_up(cluster),
             goal: "a cluster in which no client waits and no follower is behind",
             grant: |bounds| {
                 election_bounds(bounds)
@@ -100,7 +116,7 @@ fn goes_on<A: Scope>() -> Property<ZabModel<A>> {
             to: |system, cluster| {
                 leaders(cluster).any(|(id, leader)| {
                     let followers = supporters(cluster, id, leader);
-                    system.is_quorum(followers.filter(|node| is_level(cluster, *node, leader)))
+                    system.is_quorum(followers.filter(|node| has_caught_up(cluster, *node, leader)))
                 })
             },
             goal: "a running quorum that has delivered the whole history of its leader",
@@ -168,16 +184,17 @@ fn supporters<A: Scope>(
 }
 
 /// Returns whether a node has delivered the whole history of this leader.
-fn is_level<A: Scope>(cluster: &Cluster<ZabModel<A>>, node: NodeId, leader: &Zab) -> bool {
+fn has_caught_up<A: Scope>(cluster: &Cluster<ZabModel<A>>, node: NodeId, leader: &Zab) -> bool {
     let end = (leader.current(), leader.history().last());
     cluster
         .shown(node)
         .is_some_and(|zab| (zab.current(), zab.committed()) == end)
 }
 
-fn are_followers_level<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> bool {
+/// Returns whether the followers and observers of each established leader have caught up with it.
+fn have_followers_caught_up<A: Scope>(cluster: &Cluster<ZabModel<A>>) -> bool {
     // Unlike `shown`, `believed` also returns a node whose outputs still wait for its disk.
     let nodes = cluster.nodes().map(|node| cluster.believed(node));
     let mut leaders = nodes.filter(|zab| zab.is_established());
-    leaders.all(|leader| learners(leader).all(|node| is_level(cluster, node, leader)))
+    leaders.all(|leader| learners(leader).all(|node| has_caught_up(cluster, node, leader)))
 }

@@ -1,5 +1,30 @@
-//! The model of Zab: its settings, clients, properties and searches, for the model checker and the
-//! simulator.
+//! Zab as a system for `tribunal check` and `tribunal simulate`.
+//!
+//! The model checker supplies the network, the disks and the faults. `ZabModel` supplies the rest,
+//! by implementing `ModelSystem`: the nodes' configurations, the requests of clients and operators,
+//! the properties, and the searches.
+//!
+//! # Two systems
+//!
+//! `zab` is all of Zab. `zab-election` is the same state machine without clients, and with only the
+//! properties of elections. The type parameter `A`, the *scope*, supplies the name, bounds and
+//! properties of each. The search is generic and slow to compile. So before it searches, a model of
+//! the elections is converted to the type of the whole system. That makes three cases:
+//!
+//! | model | type | `is_converted` | checks |
+//! |---|---|---|---|
+//! | `zab` | `ZabModel<Whole>` | false | everything |
+//! | `zab-election`, as it is created | `ZabModel<Elections>` | false | only elections |
+//! | `zab-election`, as it is searched | `ZabModel<Whole>` | true | only elections |
+//!
+//! `A::PART_OF` is `Some("zab")` for `Elections`, and `None` for `Whole`.
+//!
+//! # Searches
+//!
+//! A default check runs the predefined searches (`profiles`). It then *generates* further ones, by
+//! adding *features*, which are settings or kinds of events, to minimal searches (`bases`). Each
+//! state of a search includes the *ghost*: a record of past events, such as proposals and
+//! deliveries.
 
 mod beliefs;
 mod card;
@@ -46,11 +71,13 @@ pub struct ZabModel<A: Scope> {
     first_store: Store,
     /// The operations that clients may request.
     requested: Vec<Call>,
-    /// The commands of the extra clients that the setting `limit` adds. That setting lowers all
-    /// thresholds of size and number, so that a small search reaches them.
-    further: Vec<Call>,
-    /// True if only elections are checked, whatever the scope `A`.
-    is_election_only: bool,
+    /// The commands that the setting `limit` adds. That setting lowers a server's thresholds, so
+    /// that a store with a few keys counts as large. But the ordinary clients use only one key. So
+    /// these commands write other keys, and open client sessions.
+    extra_calls: Vec<Call>,
+    /// True if this model was converted from the scope `Elections`. It then checks only elections,
+    /// although `A` is `Whole`.
+    is_converted: bool,
     scope: PhantomData<A>,
 }
 
@@ -59,16 +86,23 @@ pub type ZabSystem = ZabModel<Whole>;
 /// Zab's elections.
 pub type ZabElectionSystem = ZabModel<Elections>;
 
+/// Converts a model of the elections to the type of the whole system, so that the search is
+/// compiled only once for both. The seeded bug comes along in `config`.
 impl From<ZabElectionSystem> for ZabSystem {
     fn from(elections: ZabElectionSystem) -> Self {
         ZabModel {
             config: elections.config,
-            is_election_only: true,
+            is_converted: true,
             ..Self::new(&elections.bounds, None)
         }
     }
 }
 
+// Each row has a setting's name, its default, its range and its description.
+//
+// `CHUNK`: a snapshot has one *part* for each key, and one for each client session. A store with
+// one key and no session would always fit into one message. So the value 0 means one part in each
+// message, and also opens a session that no client uses.
 settings! {
     const SETTINGS = [
         CHECK_QUORUM = "check-quorum", 0 in 0..=1:
@@ -101,22 +135,23 @@ impl<A: Scope> ZabModel<A> {
         self.bounds.setting(SETTINGS, setting.name)
     }
 
+    /// Returns whether this is a model of `zab-election`, converted or not.
     fn checks_only_elections(&self) -> bool {
-        // The only scope that is a part of another system is `Elections`.
-        self.is_election_only || A::PART_OF.is_some()
+        self.is_converted || A::PART_OF.is_some()
     }
 
-    /// Returns whether the properties about *beliefs*, which compare what a node assumes of another
-    /// with the truth, are checked only if `--property` names them. A false belief fails early, and
-    /// would end the search before a seeded bug does the harm that the catalogue lists.
-    fn waits_for_harm(&self) -> bool {
-        self.config.bug.is_some()
+    /// Returns whether the properties about *beliefs* are checked by default. They compare what a
+    /// node assumes of another with the truth. A search ends at its first violation, and with a
+    /// seeded bug, a false belief would end it before the bug does the harm that it is known for.
+    /// So these properties are then checked only if `--property` names them.
+    fn checks_beliefs(&self) -> bool {
+        self.config.bug.is_none()
     }
 
     /// Returns whether liveness is checked by default. A cluster that has lost data to a seeded bug
     /// may never recover either. Showing that takes far longer than showing the loss, so with a
     /// safety bug, liveness is checked only on request.
-    fn judges_liveness(&self) -> bool {
+    fn checks_liveness(&self) -> bool {
         let is_chosen =
             |bug: &&Bug| Wrong::named(bug.name).is_some_and(|rule| self.config.breaks(rule));
         let chosen = A::BUGS.iter().find(is_chosen);
@@ -128,22 +163,25 @@ impl<A: Scope> ZabModel<A> {
         is_safe && !self.checks_only_elections()
     }
 
-    /// Returns whether the ghost records all votes, which adds 50% to the states of an election.
-    /// The generated searches can afford that, and they have `settle-late` on, as real servers do.
+    /// Returns whether the ghost records all votes. That adds 50% to the states of an election,
+    /// which the generated searches can afford. The recording has no setting of its own, but
+    /// follows `settle-late`: the generated searches have that on, as real servers do, and most
+    /// predefined searches have it off.
     fn records_votes(&self) -> bool {
         self.config.settles_late
     }
 
+    /// Returns whether any client may have requested this command.
     fn is_requested(&self, call: &Call) -> bool {
-        self.requested.contains(call) || self.further.contains(call)
+        self.requested.contains(call) || self.extra_calls.contains(call)
     }
 
     fn reads_locally(&self) -> bool {
         self.setting(&LOCAL_READS) > 0
     }
 
-    /// The transaction that the client of a local read has seen before: none for the first client,
-    /// and the first transaction for the others.
+    /// Returns the latest zxid that the client of the operation `index` claims to have seen. The
+    /// first local read claims nothing, and all later ones claim the first transaction.
     fn seen_before(&self, index: usize) -> Zxid {
         // The plan lists the writes first, so this is the index of the first read.
         let first = usize::from(self.bounds.get(Limit::Operations));
@@ -163,36 +201,39 @@ impl<A: Scope> ZabModel<A> {
     }
 }
 
+/// Returns the configuration of n1 for these bounds and this seeded bug.
 fn first_config(bounds: &Bounds, bug: Option<Wrong>) -> Config {
-    let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-    let given = |setting| Some(set(setting)).filter(|given| *given > 0);
-    let voters = bounds.nodes - set(&OBSERVERS);
+    let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+    let unless_zero = |setting| Some(value_of(setting)).filter(|value| *value > 0);
+    let voters = bounds.nodes - value_of(&OBSERVERS);
+    // The effects of the setting `limit`.
     let low = LowLimits::of(bounds, SETTINGS);
-    let usual = Config::new(NodeId(1), (1..=voters).map(NodeId));
+    let server = Config::new(NodeId(1), (1..=voters).map(NodeId));
     Config {
         observers: (voters + 1..=bounds.nodes).map(NodeId).collect(),
-        settles_late: set(&SETTLE_LATE) > 0,
-        check_quorum: set(&CHECK_QUORUM) > 0,
-        counter_max: given(&COUNTER_MAX).map_or(u32::MAX, u32::from),
-        batch_max: set(&BATCH).into(),
-        chunk_max: set(&CHUNK).max(1).into(),
-        compact_after: given(&COMPACT_AFTER).map(u64::from),
-        // The public `Config` cannot get a new field, so spare high bits of `compact_keep` hold the
-        // low limits.
-        compact_keep: low.limits.mark(set(&KEEP).into()),
-        sessions_max: low.sessions_max(usual.sessions_max),
+        settles_late: value_of(&SETTLE_LATE) > 0,
+        check_quorum: value_of(&CHECK_QUORUM) > 0,
+        counter_max: unless_zero(&COUNTER_MAX).map_or(u32::MAX, u32::from),
+        batch_max: value_of(&BATCH).into(),
+        chunk_max: value_of(&CHUNK).max(1).into(),
+        compact_after: unless_zero(&COMPACT_AFTER).map(u64::from),
+        // The public `Config` cannot get a new field for the lowered thresholds. So `mark` puts
+        // them into the unused upper bits of this number.
+        compact_keep: low.limits.mark(value_of(&KEEP).into()),
+        sessions_max: low.sessions_max(server.sessions_max),
         sessions_founding: founding_sessions(bounds),
         bug,
-        ..usual
+        ..server
     }
 }
 
-/// Returns the number of sessions that are open from the start. `chunk=0` needs at least one:
-/// without a session, a snapshot of the one key has a single part.
+/// Returns the number of client sessions that the store has from the start. By its session, the
+/// store recognises a client's retry.
 fn founding_sessions(bounds: &Bounds) -> u64 {
-    let least = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
-    let further = LowLimits::of(bounds, SETTINGS).founding_sessions();
-    register::sessions_used(bounds).max(least).max(further)
+    let for_chunks = u64::from(bounds.setting(SETTINGS, CHUNK.name) == 0);
+    let for_extra_calls = LowLimits::of(bounds, SETTINGS).founding_sessions();
+    let for_clients = register::sessions_used(bounds);
+    for_clients.max(for_chunks).max(for_extra_calls)
 }
 
 impl<A: Scope> ModelSystem for ZabModel<A> {
@@ -203,10 +244,12 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
 
     const NAME: &'static str = A::NAME;
     const ABOUT: &'static str = A::ABOUT;
+    /// Promises that no property notices the shortcuts by which a search skips redundant states.
     const VOUCHES_FOR_REDUCTIONS: bool = true;
     const PART_OF: Option<&'static str> = A::PART_OF;
-    /// The budget is enough to combine every pair of features. The last pair is a write with a
-    /// snapshot in chunks.
+    /// The number of states that all generated searches together may use. For `zab`, it is enough
+    /// to combine every pair of features; the last pair is a write with a snapshot in chunks. The
+    /// elections keep the checker's default.
     const GENERATED_STATES: Option<u64> = match A::PART_OF {
         None => Some(5_000_000),
         Some(_) => None,
@@ -215,6 +258,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         "reads of a second key, retries after the end of a session, most pairs with settle-late, most \
          links that break during a disk write",
     );
+    /// For the whole system, every hundredth simulation has about 200 operations.
     const HAS_LONG_SEEDS: bool = A::PART_OF.is_none();
 
     fn default_bounds() -> Bounds {
@@ -247,14 +291,17 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
+    /// Returns whether a feature has had an effect in this state.
     fn shows(&self, feature: &str, cluster: &Cluster<Self>) -> bool {
         features::shows(&self.config, feature, cluster)
     }
 
+    /// Describes the cases in which a property is not checked, for the report.
     fn exemption(property: &str) -> Option<&'static str> {
         liveness::exemption(property)
     }
 
+    /// Returns the bounds below which a property cannot fail, and is reported as not tested.
     fn needs(property: &str) -> &'static [(Limit, u8)] {
         match property {
             "Snapshot Integrity" => &[(Limit::Compactions, 1)],
@@ -265,21 +312,24 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
+    /// Returns whether a violation persists for many steps, so that a simulation need check the
+    /// property only now and then.
     fn is_lasting(property: &str) -> bool {
         property == register::REPLICA_AGREEMENT
     }
 
     /// Returns the properties that are checked only if `--property` names them.
     fn weaknesses(&self) -> Vec<Property<Self>> {
-        // In a search, this follows from Whoever Is Healed Catches Up.
+        // Nothing Is Left Behind, from every state. A search normally does without it, because it
+        // checks the stronger property Whoever Is Healed Catches Up.
         let mut all = vec![Property::left_behind(
             |_, _| true,
             liveness::election_bounds,
         )];
-        if !self.judges_liveness() {
+        if !self.checks_liveness() {
             all.extend(liveness::properties());
         }
-        if self.waits_for_harm() {
+        if !self.checks_beliefs() {
             all.extend(beliefs::properties(self));
         }
         all
@@ -294,8 +344,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
     }
 
     fn refuses(bounds: &Bounds) -> Option<String> {
-        let set = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
-        let (nodes, observers) = (bounds.nodes, set(&OBSERVERS));
+        let value_of = |setting: &Setting| bounds.setting(SETTINGS, setting.name);
+        let (nodes, observers) = (bounds.nodes, value_of(&OBSERVERS));
         if observers >= nodes {
             return Some(format!(
                 "expected observers to be less than the {nodes} nodes, not {observers}"
@@ -304,21 +354,21 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         if nodes == 1 && bounds.get(Limit::Elections) == 0 {
             return Some("a single node leads only after a timeout: add --elections 1".to_owned());
         }
-        register::refuses_compaction(set(&COMPACT_AFTER), set(&KEEP))
+        register::refuses_compaction(value_of(&COMPACT_AFTER), value_of(&KEEP))
     }
 
     fn new(bounds: &Bounds, bug: Option<&'static str>) -> Self {
         let plan = plan_of(bounds).into_iter().enumerate();
-        let wanted = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
-        let further = LowLimits::of(bounds, SETTINGS).calls().into_iter();
+        let requested = plan.map(|(index, it)| register::logged_call(bounds, index, &it.operation));
+        let extra_calls = LowLimits::of(bounds, SETTINGS).calls().into_iter();
         ZabModel {
-            is_election_only: false,
+            is_converted: false,
             scope: PhantomData,
             bounds: *bounds,
             config: first_config(bounds, bug.and_then(Wrong::named)),
             first_store: Store::new(founding_sessions(bounds)),
-            requested: wanted.collect(),
-            further: further.map(|(call, _)| call).collect(),
+            requested: requested.collect(),
+            extra_calls: extra_calls.map(|(call, _)| call).collect(),
         }
     }
 
@@ -329,11 +379,14 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
+    /// Returns the clients' operations in a search: writes and reads of a single register.
     fn plan(&self) -> Vec<ClientOp<Operation>> {
         plan_of(&self.bounds)
     }
 
-    /// A read is a transaction, too, unless it is local.
+    /// Accepts a workload's random operation for a simulation, which uses it instead of the planned
+    /// one. The operation is noted as requested, so that a leader may broadcast it. That includes
+    /// reads, because Zab executes a read as a transaction unless it is local.
     fn adopt(&mut self, index: usize, drawn: &WorkloadOp) -> Option<Operation> {
         let operation = register::adopt(drawn)?;
         let call = register::logged_call(&self.bounds, index, &operation);
@@ -353,6 +406,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
+    /// Returns the requests that an operator may send at any time: a compaction, and `extra_calls`.
     fn administration(&self) -> Vec<Administration<Zab>> {
         let mut requests = vec![Administration {
             limit: Limit::Compactions,
@@ -374,6 +428,7 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
+    /// Records an event in the ghost, and checks the event.
     fn observe(
         &self,
         ghost: &mut Draft<'_, Ghost>,
@@ -383,57 +438,66 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         ghost::observe(self, ghost, seen, broken);
     }
 
+    /// Returns whether `judge_step` checks each single step of a node. It does for `zab`, and not
+    /// for `zab-election`.
     fn has_step_rules(&self) -> bool {
-        // Checks of elections leave out the rules about single steps. They are the checks that do
-        // not begin after an election.
-        A::BEGINS_BEHIND_ELECTION && !self.is_election_only
+        // Only the scope `Whole` begins its searches after an election.
+        let is_whole_scope = A::BEGINS_BEHIND_ELECTION;
+        is_whole_scope && !self.is_converted
     }
 
     fn judge_step(&self, node: NodeId, before: Option<&Zab>, after: &Zab) -> Vec<Violation> {
         Vec::from_iter(before.and_then(|before| steps::judge(node, before, after)))
     }
 
-    /// A view does not depend on the name in the configuration.
+    /// Uses n1's configuration for every node, because a view does not depend on the node's name.
     fn brief_view(&self, _: NodeId, machine: &Zab) -> View {
         machine.view(&self.config)
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let mut all = if self.is_election_only {
+        // A converted model has the scope `Whole`, so `A` would give it the wrong list. The same
+        // holds in `goals`.
+        let mut all = if self.is_converted {
             scope::election_properties()
         } else {
             A::properties()
         };
-        if !self.waits_for_harm() {
+        if self.checks_beliefs() {
             all.extend(beliefs::properties(self));
         }
-        if self.judges_liveness() {
+        if self.checks_liveness() {
             all.extend(liveness::properties());
         }
         all
     }
 
     fn goals(&self) -> Vec<Goal<Self>> {
-        match self.is_election_only {
+        match self.is_converted {
             true => scope::election_goals(),
             false => A::goals(),
         }
     }
 
-    /// With the worst timing, nodes may never agree, so the number of rounds is bounded.
+    /// Returns whether a search should stop here. With the worst timing, an election never ends, so
+    /// the setting `rounds` bounds the number of its rounds.
     fn is_beyond(&self, start: &Cluster<Self>, cluster: &Cluster<Self>) -> bool {
         latest_round(cluster) > latest_round(start) + u64::from(self.setting(&ROUNDS))
     }
 
+    /// Checks that the nodes in `core`, which are up and connected, have caught up at the end of a
+    /// simulation.
     fn left_behind(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> Judgement {
         register::left_behind(self, cluster, core, self.config.check_quorum)
     }
 
-    /// False with `counter-max`: a leader steps down when its counter is used up.
+    /// Returns whether a leader must stay in office once all faults have ended. With `counter-max`,
+    /// it need not: it steps down when its epoch has no zxids left.
     fn must_keep_leader(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
         self.setting(&COUNTER_MAX) == 0 && self.must_progress(cluster, core)
     }
 
+    /// Returns the part of a node's state that may grow with the number of operations.
     fn growth(&self, _: &[Operation]) -> Growth {
         register::growth(self.setting(&COMPACT_AFTER))
     }
@@ -442,6 +506,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         prefixes::prefixes()
     }
 
+    /// Lets a prefix end the wait for a better vote, so that it works with and without
+    /// `settle-late`.
     fn settling_timer() -> Option<Timer> {
         Some(Timer::Settle)
     }
@@ -454,6 +520,8 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         (fits && A::BEGINS_BEHIND_ELECTION).then_some(prefixes::ESTABLISHED)
     }
 
+    /// Returns the values from which each simulation chooses its settings at random. A repeated
+    /// value is more likely.
     fn draws() -> SeedParams {
         SeedParams {
             settings: &[
@@ -475,16 +543,21 @@ impl<A: Scope> ModelSystem for ZabModel<A> {
         }
     }
 
-    /// True only for up to three voters: among three, the best candidate has a quorum as soon as
-    /// one other voter hears of it.
+    /// Returns whether a connected majority must take writes while other nodes keep some links.
+    ///
+    /// With four or more voters, it need not. A node that reaches only one peer can have the best
+    /// vote. That peer passes the vote on, so all choose a node that never sees a quorum. With
+    /// three voters, that node and its one peer already are a quorum.
     fn survives_partial_partitions(&self) -> bool {
         self.config.check_quorum && self.config.voters.len() <= 3
     }
 
-    /// A leader that does not check its quorum waits forever for nodes that stop silently.
+    /// Returns whether the nodes in `core` must serve clients while all others are cut off. Without
+    /// `check-quorum`, a leader waits forever for nodes that stop silently, so all nodes are
+    /// needed.
     fn must_progress(&self, cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        let asks = self.config.check_quorum;
-        (asks || core.len() == cluster.size()) && self.is_quorum(core.iter().copied())
+        let waits_for_absent = !self.config.check_quorum && core.len() != cluster.size();
+        !waits_for_absent && self.is_quorum(core.iter().copied())
     }
 
     fn describe(&self, _: NodeId, machine: &Zab, durable: &Durable) -> String {

@@ -72,7 +72,7 @@ impl Scope for Whole {
     }
 
     fn profiles() -> Vec<Profile> {
-        profiles::whole()
+        profiles::of_whole_system()
     }
 
     fn properties() -> Vec<Property<ZabSystem>> {
@@ -104,7 +104,7 @@ impl Scope for Elections {
     }
 
     fn profiles() -> Vec<Profile> {
-        profiles::elections()
+        profiles::of_elections()
     }
 
     // `#[inline]` keeps these two from being compiled unless they are used, which saves build time.
