@@ -1,7 +1,14 @@
-//! The memory that the soaks of one system share, and the file that keeps it.
+//! The file `SYSTEM.moments.json`, in which a soak keeps what it has learnt, so that the next soak
+//! can go on from there.
 //!
-//! It holds *moments* (kinds of file operation or log line at a node), the *leads* (load and
-//! faults) that brought them about, and the faults that were tried at them.
+//! A soak looks for rare trigger points, and injects faults at them. The code calls a trigger point
+//! a *moment*. It is a kind of log line, or of file operation (a *call*), such as `create
+//! snap/tmp*`. The memory has:
+//!
+//! - a `MomentRecord` for each moment, which says how often it came. The fewer its `occasions`, the
+//!   rarer it is, and the sooner the soak targets it;
+//! - `Situation`s, which say how to reach moments again. Each has a *lead*, such as "n3 returns
+//!   after 12 s under this load", and the moments that followed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +51,9 @@ pub struct MomentMemory {
     pub seconds: f64,
     /// The kinds of fault that the soaks could target at moments.
     pub faults: BTreeSet<FaultKind>,
-    /// The number of series of longer and longer outages that the soaks have begun.
+    /// A soak finds moments with *ladders*: runs that keep one node away for longer and longer.
+    /// This counts those that were begun, so that the next one takes another node and kind of
+    /// fault.
     pub ladders: u64,
     /// The last restart that was measured, in milliseconds.
     pub restart_ms: u64,
@@ -87,11 +96,13 @@ pub struct Situation {
 pub struct MomentTarget {
     #[serde(flatten)]
     pub moment: Moment,
-    /// True if no earlier situation had this moment. Otherwise it is a common call that came while
-    /// the node did something new, such as a write while it received a snapshot.
+    /// True if the situation is kept for this moment, usually because no earlier situation had it.
+    /// Otherwise it is a common call that came while the node did something new, such as a write
+    /// while it received a snapshot.
     pub is_own: bool,
-    /// The call that was new in this situation, and that this moment has followed. Only occurrences
-    /// after that call are targets, and they count as just as rare as that call.
+    /// For such a common call, the new call that came before it, such as the creation of the
+    /// snapshot's file. A fault waits for that call first, so that it does not hit an earlier,
+    /// ordinary write. The target ranks as high as that call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Moment>,
     /// The number of faults of each kind that came at the moment in this situation.
@@ -280,6 +291,7 @@ impl Situation {
         self.targets.iter_mut().find(|it| it.moment == *moment)
     }
 
+    /// Adds a target, or merges it into the one with the same moment.
     pub fn join_target(&mut self, other: MomentTarget) {
         let Some(known) = self.target_mut(&other.moment) else {
             return self.targets.push(other);

@@ -1,5 +1,9 @@
-//! *Moments*, which are kinds of event at a node, and their *leads*, the conditions that bring them
-//! about. A soak uses moments as trigger points for its faults.
+//! The types in which a soak records its trigger points, and how to reach them again.
+//!
+//! The code calls a trigger point a *moment*. An example is the rename of a snapshot file. A rare
+//! moment comes only under some conditions, such as the return of n3 after it was down for 30 s.
+//! These conditions are the moment's *lead*. A later run repeats the lead, and injects a fault when
+//! the moment comes.
 
 use std::fmt;
 use std::ops::Range;
@@ -9,11 +13,12 @@ use serde::{Deserialize, Serialize};
 use tribunal_nemesis::{FaultKind, FileAction, Node};
 use tribunal_terminal::units::Time;
 
-/// The shortest outage that counts as long. Random faults are seldom this long. The longest outage
-/// with which a soak begins to explore is longer, so that one counts.
+/// The shortest outage that counts as long. Random faults are seldom this long. A soak's first
+/// deliberate outages last 1, 4 and 12 s, so the last of them counts as long.
 pub const LONG_OUTAGE_SECONDS: u16 = 10;
 
-/// A kind of call on a kind of file, or a kind of log line.
+/// A trigger point: a file operation on the files that match a pattern, or a log line that matches
+/// one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Moment {
     /// The node's service. Empty in a system with one kind of node.
@@ -27,7 +32,7 @@ pub struct Moment {
     pub pattern: String,
 }
 
-/// A fault and the moment at which it comes.
+/// A targeted fault: its kind, and the moment at which it is injected.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Aim {
     pub moment: Moment,
@@ -42,8 +47,8 @@ pub struct MomentLead {
     /// The outage that led to the moments. Without one, the load by itself did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// The targeted fault in whose recovery the moments came. A run must inject it first, before
-    /// any fault at these moments.
+    /// Set if the moments came while the node recovered from a targeted fault. To reach them again,
+    /// a run must inject that fault first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first: Option<Aim>,
 }
@@ -52,6 +57,7 @@ pub struct MomentLead {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LoadChoice {
     pub workload: String,
+    /// The sizes of the values that clients write, as `--sizes` takes them.
     pub sizes: String,
     /// Values from the manifest's table `[vary]`, which lists the settings that a soak may change,
     /// such as `snapshot-count=1000`.
@@ -68,20 +74,22 @@ pub struct Outage {
     /// True if the leader is disturbed several times before the node returns.
     #[serde(default)]
     pub has_leader_changes: bool,
-    /// True if the moments came before the node returned.
+    /// True if the moments came during the outage, and false if they came after the node's return.
     #[serde(default)]
     pub is_under_way: bool,
 }
 
-/// The file operations of the nodes in a run. All times count from the beginning of its history.
+/// The file operations of the nodes in a run, in which a soak looks for moments. All times count
+/// from the beginning of its history.
 #[derive(Clone, Debug, Default)]
 pub struct NodeActivity {
-    /// The time of the load, in which faults can come. It includes their heal.
+    /// The span in which the clients worked and faults could come. This includes the heal.
     pub load: Range<Duration>,
     pub calls: Vec<NodeCalls>,
 }
 
-/// The calls of one kind on one kind of file.
+/// The times at which one node made one kind of system call, such as a sync, on the files that
+/// match the pattern `files`.
 #[derive(Clone, Debug)]
 pub struct NodeCalls {
     pub node: Node,

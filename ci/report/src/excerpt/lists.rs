@@ -1,6 +1,13 @@
-//! The excerpt of a long history of transactions, which the diagnosis examines in place of the
-//! whole. It has the transactions of the counterexample, and those on *suspect* lists, which may
-//! have lost or repeated an element.
+//! Cuts a long history of transactions down to an excerpt, from which the report explains a
+//! violation.
+//!
+//! The checker works on a compact form of the history, in which a transaction is a range of
+//! *micros*: its single reads and appends. The report's diagnosis needs ordinary events, which take
+//! far more memory and time. So it gets only:
+//!
+//! 1. the transactions on *suspect* lists, which may have lost or repeated an element;
+//! 2. those of the checker's counterexample;
+//! 3. a sample of all others, and the last one that writes.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -16,15 +23,18 @@ use tribunal_histories::transactions::{
 use super::{Excerpt, Scope};
 use crate::witness::WitnessFields;
 
-/// The number of transactions that an excerpt has room for. Unpacking them into events takes about
-/// as long as checking a hundred thousand.
+/// The size of an excerpt: the transactions of a history that is kept whole, or the micros on the
+/// suspect lists. Turning this many transactions into events takes about as long as checking a
+/// hundred thousand.
 const TRANSACTIONS_MAX: usize = 5_000;
 
-/// The most reads and appends on the first suspect list. It gets more room, since one loss is worth
-/// finding. As events, the reads of a list with this many take gigabytes.
+/// The most micros on the first suspect list. It gets more room, since one loss is worth finding.
+/// The limit cannot be much higher: each read has the whole list, so at this size the events
+/// already take gigabytes.
 const FIRST_LIST_MAX: usize = 20_000;
 
-/// The number of further transactions, spread over the history, that show which nodes have served.
+/// The size of the sample, which is spread over the history. It shows which nodes have served. With
+/// several, a read that lacks an element may just have gone to a replica that lags.
 const SAMPLES: usize = 200;
 
 /// Returns the excerpt for a counterexample. `file` was read from `path`.
@@ -56,7 +66,8 @@ pub fn of_transactions(
     }
     kept.extend(numbers.clone().rev().step_by(numbers.len() / SAMPLES));
 
-    // Keep the last writer, since a read is final only after the last write.
+    // The diagnosis trusts a read to show the final state only if it came after all writes. So it
+    // needs the last of them.
     let writers = numbers.filter(|&txn| all.micros_of(txn).any(|place| all.is_write(place)));
     kept.extend(writers.max_by_key(|&number| {
         let txn = &all.txns[number as usize];
@@ -73,7 +84,8 @@ fn key_of(all: &Transactions, place: u32) -> usize {
     all.micros[place as usize].key as usize
 }
 
-/// Marks as many suspect lists as fit.
+/// Chooses as many suspect lists as fit, and returns a flag for each key. `scope` gets their names,
+/// and the number of those left out.
 fn choose_lists(all: &Transactions, scope: &mut Scope) -> Vec<bool> {
     let mut lengths = vec![0; all.keys.len()];
     for micro in &all.micros {
