@@ -1,5 +1,14 @@
-//! The summary of a soak's *moments* (kinds of file operation or log line): which pairs of moment
-//! and fault were tried, which are left, and whether more time would help.
+//! The part of a soak's summary that is about trigger points, which the code calls *moments*.
+//!
+//! A soak watches the file operations and log lines of the nodes, and later injects faults just
+//! when one of them comes. A `MomentMemory` keeps what all soaks of a system have seen and tried.
+//! This summary shows which pairs of moment and fault were tried, and whether more time would help:
+//!
+//! ```text
+//! trigger point    seen   kill   pause
+//! log `is back`    2      1      –
+//! log `is up`      9      –      –
+//! ```
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -15,7 +24,8 @@ use super::circumstances::cut;
 use super::moment_memory::{MomentMemory, MomentRecord};
 use super::moments::{Moment, MomentLead};
 
-/// The number of equal periods into which the time of all soaks is divided.
+/// The number of equal periods into which the time of all soaks is divided. A small chart has a bar
+/// for each, with the number of pairs that were first tried then.
 const PERIODS: usize = 16;
 
 /// The number of last periods, a quarter of the time, that show whether there is still progress.
@@ -32,15 +42,18 @@ pub struct MomentSummary {
     pub file: PathBuf,
     /// The time of all soaks that the file has learnt from.
     pub seconds: f64,
-    /// The number of all moments that were seen, including those at which no fault can be targeted.
+    /// The number of all moments that were seen. This includes some that no fault can target, and
+    /// that `rows` therefore lacks.
     pub seen: usize,
+    /// The kinds of fault that the soaks could inject at a moment. Each has a column.
     pub faults: Vec<FaultKind>,
     /// The number of pairs of moment and fault.
     pub pairs: usize,
     pub tried_pairs: usize,
     /// For each period of the time, the number of pairs that were first tried in it.
     pub new_pairs: Vec<u64>,
-    /// The moments at which faults can be targeted: those on files first, and then the rarest.
+    /// The moments that a fault can target: file operations and then log lines, each with the
+    /// rarest first.
     pub rows: Vec<MomentRow>,
 }
 
@@ -49,6 +62,7 @@ pub struct MomentRow {
     pub moment: String,
     /// The load and the faults that led to the moment, in words.
     pub after: String,
+    /// The number of times that the moment came.
     pub count: u64,
     /// For each kind of fault, the number of times that it came at the moment.
     pub tries: Vec<u64>,
@@ -57,7 +71,7 @@ pub struct MomentRow {
 impl MomentSummary {
     pub fn new(memory: &MomentMemory, file: PathBuf) -> MomentSummary {
         let faults = Vec::from_iter(memory.faults.iter().copied());
-        let records = aimable_records(memory);
+        let records = targetable_moments(memory);
 
         let mut new_pairs = vec![0; PERIODS];
         for tries in records.iter().flat_map(|(it, _)| it.tried.values()) {
@@ -89,10 +103,10 @@ impl MomentSummary {
     }
 
     pub fn lines(&self) -> Vec<String> {
-        let (seen, aimable) = (plural(self.seen as u64, "kind"), self.rows.len());
+        let (seen, targetable) = (plural(self.seen as u64, "kind"), self.rows.len());
         let (tried, pairs) = (self.tried_pairs, plural(self.pairs as u64, "pair"));
         let mut lines = vec![format!(
-            "trigger points: {seen} seen, {aimable} to target; tried {tried} of {pairs} of a trigger point and a fault; kept in {}",
+            "trigger points: {seen} seen, {targetable} to target; tried {tried} of {pairs} of a trigger point and a fault; kept in {}",
             self.file.display()
         )];
 
@@ -159,11 +173,16 @@ impl MomentSummary {
     }
 }
 
-/// Returns the moments that have a known lead: those on files first, and then the rarest.
-fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
+/// Returns the moments that a fault can target, in the order of `MomentSummary::rows`. Each comes
+/// with its *lead*: the load and the faults that brought it about.
+///
+/// To target a moment, a run must make it come again. So a moment is left out if its lead is not
+/// known. A log line that came only once is left out too, because it may consist of data and never
+/// come again.
+fn targetable_moments(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
     let mut leads: BTreeMap<&Moment, &MomentLead> = BTreeMap::new();
-    // A situation is a lead with the moments that followed it. Its own moments are those that it
-    // showed first.
+    // Each situation has one lead, and lists the moments that followed it. The same moment may
+    // follow many leads. Take the lead after which it was first seen, which `is_own` marks.
     for situation in &memory.situations {
         for target in situation.targets.iter().filter(|it| it.is_own) {
             leads.entry(&target.moment).or_insert(&situation.lead);
@@ -172,7 +191,7 @@ fn aimable_records(memory: &MomentMemory) -> Vec<(&MomentRecord, &MomentLead)> {
 
     let records = memory.moments().iter().filter(|it| it.can_be_aimed_at());
     let mut records = Vec::from_iter(records.filter_map(|it| Some((it, *leads.get(&it.moment)?))));
-    // `occasions` counts the faults and runs that led to a moment, and `count` all its occurrences.
+    // A moment is rare if few different faults and runs led to it, which `occasions` counts.
     records.sort_by_key(|(it, _)| (!it.moment.is_on_file(), it.occasions, it.count));
     records
 }

@@ -1,4 +1,7 @@
-//! The report of a run, for `--format json` and `verdict.json`.
+//! The report of a run as data: its verdict, the result of each checker, and its measurements.
+//!
+//! `--format json` prints it, and the run's folder keeps it as `verdict.json`. The text on the
+//! terminal and the HTML report are made from it.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -38,9 +41,10 @@ pub const INVARIANTS: &str = "invariants";
 pub const LOG: &str = "log-lines";
 pub const PROPERTIES: &str = "properties";
 
-/// The least time by which an outage of only reads or writes must be longer to be named. A smaller
-/// difference may be only the time until a client sends the next request of that kind.
-const OWN_OUTAGE_SECONDS: f64 = 1.0;
+/// The report names the longest outage of only reads, or of only writes, if it exceeds the longest
+/// outage of all operations by this much. A smaller difference may be only the time until a client
+/// sends the next request of that kind.
+const OUTAGE_MARGIN_SECONDS: f64 = 1.0;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReport {
@@ -49,6 +53,7 @@ pub struct RunReport {
     /// The reason why the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The run's folder.
     pub run: PathBuf,
     /// The system's name, including that of a seeded bug.
     pub system: String,
@@ -59,6 +64,7 @@ pub struct RunReport {
     pub bug: Option<String>,
     pub program: TestedProgram,
     pub nodes: u8,
+    /// The host names that people see next to `n1`, `n2` and so on.
     #[serde(skip_serializing_if = "Hosts::is_empty")]
     pub hosts: Hosts,
     /// The services, if the system has any, in the order of the manifest.
@@ -75,7 +81,7 @@ pub struct RunReport {
     pub faults: Vec<FaultReport>,
     /// Empty without faults, or with a schedule from a file.
     pub scenarios: Vec<ScenarioReport>,
-    /// Empty with a timed schedule.
+    /// Empty if the faults came at fixed times, and not from scenarios.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rounds: Vec<RoundReport>,
     /// The rounds of the runs before this one, if a scenario asks for fresh nodes and so gets a run
@@ -93,13 +99,13 @@ pub struct RunReport {
     /// The times in which each node ran each version, if the system has two.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub versions: Vec<VersionSpan>,
-    /// The executions of the commands for maintenance, by name.
+    /// The executions of the system's maintenance commands, such as a backup, by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub maintenance: Vec<MaintenanceCounts>,
     /// The executions of the user's tests, by command.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub tests: Vec<TestCounts>,
-    /// The assertions, the most urgent first.
+    /// The assertions in the user's programs, the most urgent first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assertions: Vec<AssertionReport>,
     /// The kinds of fault in the run that the system does not claim to survive. They prove nothing.
@@ -112,11 +118,13 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub assumptions: Vec<String>,
     pub checks: Vec<Check>,
+    /// The command that repeats the run.
     pub replay: String,
     pub seconds: f64,
     /// The time from the start of the command until the first successful operation.
     pub seconds_to_first_operation: Option<f64>,
     pub ok_per_second: f64,
+    /// The longest outage: the longest time without any successful operation.
     pub seconds_without_ok_max: f64,
     /// The longest times without a successful read, and without a successful write, during the
     /// load.
@@ -132,6 +140,7 @@ pub struct RunReport {
     pub by_fault: Vec<Availability>,
     pub cpu: CpuUsage,
     pub notes: Vec<RunNote>,
+    /// The file of the HTML report.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<PathBuf>,
     /// The chart of the run as text, for `--verbose`.
@@ -204,15 +213,17 @@ pub struct TestCounts {
     pub under_faults: u64,
 }
 
-/// A kind of fault, the nodes that it left out, and a sentence about them.
+/// A kind of fault that was asked for, and the nodes that it never hit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct CoverageGap {
     pub fault: FaultKind,
     pub nodes: Vec<String>,
+    /// The gap in words.
     pub about: String,
 }
 
-/// A note in addition to the verdict. JSON has all notes, and the terminal omits the usual ones.
+/// A note in addition to the verdict. JSON has each as a sentence. The variant decides how much of
+/// it the terminal shows.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum RunNote {
@@ -221,9 +232,10 @@ pub enum RunNote {
     /// A note that consists of a finding and advice. If the report does not fit the terminal, only
     /// the beginning of the finding is shown.
     InParts(NoteText),
-    /// A note that the run tested too little. The summary of a series keeps these.
+    /// A note that the run tested too little. The summary of many runs, as in a soak, repeats only
+    /// these notes.
     Thin(ThinNote),
-    /// Confirms that all was as usual.
+    /// Confirms that all was as usual. The terminal omits it.
     Usual(String),
 }
 
@@ -236,7 +248,7 @@ pub struct ThinNote {
     pub text: NoteText,
 }
 
-/// The subject of a [`ThinNote`]. A series counts the notes of one kind together.
+/// The subject of a [`ThinNote`]. The summary of many runs counts the notes of one kind together.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ThinKind {
@@ -252,7 +264,8 @@ pub enum ThinKind {
 }
 
 impl ThinKind {
-    /// Returns whether the note is about the system's behaviour, and not only the run's.
+    /// Returns whether the note reports a symptom of the system, which helps to understand a
+    /// violation. The other notes only say that the run tested too little.
     pub fn may_explain_violation(&self) -> bool {
         matches!(self, ThinKind::LongDowntime | ThinKind::RefusedFinalReads)
     }
@@ -282,29 +295,35 @@ pub struct Check {
     /// The reason why the verdict is unknown.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The scope of the check, whatever its verdict: `28047 operations on 672 keys`.
     pub about: String,
-    /// The mistake in one sentence.
+    /// The violation in one sentence.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub says: Option<String>,
+    /// The counterexample as JSON. `shown` has it as text.
     pub witness: Option<Value>,
+    /// The kinds of anomaly that were found, each with an example.
     #[serde(flatten)]
     pub anomalies: Anomalies,
     /// The faults and log lines around the violation. Only the first violation that has a time has
     /// them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub circumstances: Option<Circumstances>,
-    /// All keys that are known to have no order.
+    /// All keys whose operations are known to have no valid order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub broken_keys: Vec<tribunal_histories::Value>,
     /// The counterexample, as the terminal shows it.
     #[serde(skip)]
     pub shown: Option<String>,
+    /// The HTML file with a drawing of the counterexample.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub page: Option<PathBuf>,
+    /// The checker's measurements, such as the times that a failure detector needed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub figures: Option<CheckTable>,
 }
 
+/// A checker's measurements: `data` for JSON, and `title` and `rows` for the terminal.
 #[derive(Clone, Debug, Serialize)]
 #[serde(transparent)]
 pub struct CheckTable {
@@ -357,7 +376,7 @@ impl RunReport {
             ("reads", self.seconds_without_read_max),
             ("writes", self.seconds_without_write_max),
         ] {
-            if seconds >= all + OWN_OUTAGE_SECONDS {
+            if seconds >= all + OUTAGE_MARGIN_SECONDS {
                 text += &format!(", of {kind} {}", HumanTime::secs(seconds));
             }
         }
@@ -412,7 +431,7 @@ impl Check {
             .trim_end_matches('.')
     }
 
-    /// Adds the mistake in one sentence.
+    /// Adds the kind of the violation, and its description in one sentence.
     pub fn saying(mut self, mistake: Failure) -> Check {
         self.kind = Some(mistake.kind);
         self.says = Some(mistake.text);
@@ -428,11 +447,12 @@ pub fn overall_verdict(checks: &[Check]) -> (Conclusion, Option<String>) {
         return (verdict, None);
     }
 
-    // A flood ends the run early, which explains why any other checker could not decide.
+    // A run ends early if its nodes flood each other with messages. That explains why any other
+    // checker could not decide, so give only this reason.
     let is_flood = |check: &Check| check.kind == Some(FailureKind::Flood);
     let has_flood = checks.iter().any(is_flood);
-    let telling = checks.iter().filter(|check| !has_flood || is_flood(check));
-    let reasons = telling.filter_map(|check| {
+    let relevant = checks.iter().filter(|check| !has_flood || is_flood(check));
+    let reasons = relevant.filter_map(|check| {
         let reason = check.reason.as_ref()?;
         Some(format!("{}: {reason}", check.checker))
     });

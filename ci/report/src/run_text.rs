@@ -1,5 +1,8 @@
-//! The report of a run with all its tables, for `--verbose`, and the parts that the one-screen
-//! report shares.
+//! Turns the report of a run into the text that `--verbose` prints: all tables, then the
+//! counterexamples, the chart, and last the verdict.
+//!
+//! Without `--verbose`, `run_screen` prints a report that fits one screen. That module shares the
+//! public functions below, and passes `Detail::Summary` to get their short forms.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -20,8 +23,9 @@ use super::note::NoteText;
 use super::run::{CheckTable, RunNote, RunReport};
 use super::scenarios;
 
-/// The width of the fault table without the column for evidence.
-const BEFORE_EVIDENCE: usize = 86;
+/// The width of the fault table without its last column, which has the evidence that a fault took
+/// effect.
+const WIDTH_WITHOUT_EVIDENCE: usize = 86;
 
 /// The most assertions in the table. The HTML report has all of them.
 const ASSERTIONS_SHOWN: usize = 40;
@@ -58,17 +62,15 @@ pub fn show(report: &RunReport) -> String {
     for part in parts.iter().filter(|part| !part.is_empty()) {
         let _ = writeln!(text, "{part}\n");
     }
-    for shown in evidence(report, Detail::Full) {
-        let _ = writeln!(text, "{shown}\n");
+    for counterexample in evidence(report, Detail::Full) {
+        let _ = writeln!(text, "{counterexample}\n");
     }
-    // Leads for the reader's search: the faults and log lines around the violation.
-    let leads = circumstances(report, Room::VERBOSE);
-    if !leads.is_empty() {
-        let _ = writeln!(text, "{}\n", leads.join("\n"));
+    let faults_and_logs = circumstances(report, Room::VERBOSE);
+    if !faults_and_logs.is_empty() {
+        let _ = writeln!(text, "{}\n", faults_and_logs.join("\n"));
     }
-    // `report.lines` is the chart of the run.
-    if let Some(lines) = &report.lines {
-        let _ = writeln!(text, "\n{lines}\n");
+    if let Some(chart) = &report.lines {
+        let _ = writeln!(text, "\n{chart}\n");
     }
     text + &footer(report)
 }
@@ -106,8 +108,8 @@ fn footer(report: &RunReport) -> String {
     lines.join("\n")
 }
 
-/// Returns the tables of the checkers' measurements, which are the result of their workloads. The
-/// HTML report lacks them.
+/// Returns the tables of the checkers that measure something, such as the times that a failure
+/// detector needed. Such a table is the main result of its workload, and the HTML report lacks it.
 pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
     let measured = report.checks.iter().filter_map(|it| it.figures.as_ref());
     measured
@@ -118,48 +120,59 @@ pub fn figure_tables(report: &RunReport) -> impl Iterator<Item = String> {
         })
 }
 
-/// Returns the counterexample of each checker that has one, below a heading.
+/// Returns a block of text for each checker that has a counterexample: a heading, the violation in
+/// one sentence, and the counterexample.
 pub fn evidence(report: &RunReport, detail: Detail) -> impl Iterator<Item = String> {
     report.checks.iter().filter_map(move |check| {
-        let mut shown = check.shown.as_ref()?.trim_end();
-        // `changes` is set if a read after the heal still lacked the result of some background
-        // work, such as a queued job. The counterexample then has only final reads, which would
-        // push the faults and log lines off the screen. Keep just its last paragraph, which lists
-        // the failing keys, if there are several.
-        let changes = check
+        let mut counterexample = check.shown.as_ref()?.trim_end();
+
+        // Some reads are right only once the system has finished its work in the background, such
+        // as a queued job. If such a read is still wrong after the heal, the counterexample has
+        // only the final reads. On one screen, these would push out the faults and the log lines,
+        // which say more. So drop them. If several keys failed, the checker's text ends with a
+        // paragraph that lists the keys, and only that paragraph stays.
+        let lost_background_work = check
             .circumstances
             .iter()
             .find_map(|it| it.changes.as_ref());
-        if let Some(changes) = changes.filter(|_| detail == Detail::Summary) {
-            let keys = shown.rsplit("\n\n").next();
-            shown = keys.filter(|_| changes.failing_keys > 1).unwrap_or("");
+        if let Some(lost) = lost_background_work.filter(|_| detail == Detail::Summary) {
+            let last_paragraph = counterexample.rsplit("\n\n").next();
+            counterexample = last_paragraph
+                .filter(|_| lost.failing_keys > 1)
+                .unwrap_or("");
         }
-        let is_in_headline = check.says.as_ref().is_some_and(|says| says.contains(shown));
-        if is_in_headline {
-            shown = "";
-        }
-        let shown = check.anomalies.show(shown, detail, output::width());
 
-        let says = check.says.as_ref().map(|says| report.hosts.label_in(says));
-        let says = says.map(|says| format!("{says}\n"));
-        let says = says.unwrap_or_default();
+        let headline = check.says.as_ref();
+        if headline.is_some_and(|it| it.contains(counterexample)) {
+            counterexample = "";
+        }
+        let body = check
+            .anomalies
+            .show(counterexample, detail, output::width());
+
+        let headline = headline.map(|it| format!("{}\n", report.hosts.label_in(it)));
+        let headline = headline.unwrap_or_default();
         Some(format!(
-            "{}: {}\n{says}{shown}",
+            "{}: {}\n{headline}{body}",
             check.checker, check.verdict
         ))
     })
 }
 
-/// Returns the lines about the faults and the logs around the violation.
+/// Returns the lines about the faults and the log lines around the violation. `room` limits the
+/// number of each.
 pub fn circumstances(report: &RunReport, room: Room) -> Vec<String> {
     let all = report.checks.iter().flat_map(|it| &it.circumstances);
     all.flat_map(|it| it.lines(&report.hosts, room, output::width()))
         .collect()
 }
 
+/// Returns the verdict with the violation, or with the reason why it is unknown. A valid verdict
+/// comes with its reservations, such as scenarios that were not reached.
 pub fn verdict_with_reason(report: &RunReport) -> String {
-    let says = report.checks.iter().find_map(|check| check.says.as_ref());
-    match report.reason.as_ref().or(says) {
+    let violation = report.checks.iter().find_map(|check| check.says.as_ref());
+    // `label_in` adds the host's name to the first mention of each node.
+    match report.reason.as_ref().or(violation) {
         Some(reason) => format!("{}: {}", report.verdict, report.hosts.label_in(reason)),
         None if report.verdict == Conclusion::Valid => {
             let mut clauses = vec![report.verdict.to_string()];
@@ -180,6 +193,8 @@ pub fn verdict_with_reason(report: &RunReport) -> String {
     }
 }
 
+/// Returns the warnings that follow the verdict: on the scenarios, on untested faults, the run's
+/// notes, and on faults beyond the contract.
 pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
     let mut warnings = Vec::new();
     let (label, text) = match detail {
@@ -202,12 +217,13 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
     }
 
     for note in &report.notes {
-        // `Telling` is a whole sentence, and `InParts` a finding with advice. `Thin` says that the
-        // run tested too little, and `Usual` only confirms that all was as usual.
         let (text, is_about_coverage) = match note {
-            RunNote::Telling(text) => (NoteText::Whole(text.clone()), false),
+            RunNote::Telling(sentence) => (NoteText::Whole(sentence.clone()), false),
             RunNote::InParts(text) => (text.clone(), false),
+            // The run tested too little. If the system was the cause, as with a long downtime, the
+            // note is also a symptom, and so about more than coverage.
             RunNote::Thin(thin) => (thin.text.clone(), !thin.kind.may_explain_violation()),
+            // Only confirms that all was as usual.
             RunNote::Usual(_) => continue,
         };
         warnings.push(Warning {
@@ -217,8 +233,9 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
         });
     }
 
-    // Under such faults, a violation makes the verdict unknown unless it was certain before the
-    // first of them. So an invalid verdict needs no such note.
+    // The run may have had faults that the system does not claim to survive. A violation then
+    // counts only if it was certain before the first of these faults, and otherwise the verdict is
+    // unknown. So an invalid verdict stands, and needs no such warning.
     if !report.beyond_contract.is_empty() && report.verdict != Conclusion::Invalid {
         let (name, faults) = (&report.system, joined(&report.beyond_contract, ","));
         warnings.push(Warning {
@@ -240,8 +257,8 @@ pub fn warnings(report: &RunReport, detail: Detail) -> Vec<Warning> {
 
 /// Returns the lines with the HTML files to open, and the command that repeats the run.
 pub fn next_steps(report: &RunReport, detail: Detail) -> Vec<String> {
-    let drawn = report.checks.iter().filter_map(|check| check.page.as_ref());
-    let pages = report.page.iter().chain(drawn);
+    let drawings = report.checks.iter().filter_map(|check| check.page.as_ref());
+    let pages = report.page.iter().chain(drawings);
     let mut lines = Vec::from_iter(pages.map(|page| format!("report:  {}", page.display())));
     if !report.replay.is_empty() && (detail == Detail::Full || report.verdict != Conclusion::Valid)
     {
@@ -283,7 +300,7 @@ fn fault_table(report: &RunReport) -> String {
         return String::new();
     }
     // A narrow terminal can do without the evidence, which the HTML report has too.
-    let room = Screen::of_stdout().map(|it| it.width.saturating_sub(BEFORE_EVIDENCE));
+    let room = Screen::of_stdout().map(|it| it.width.saturating_sub(WIDTH_WITHOUT_EVIDENCE));
     let has_room = room.is_none_or(|room| room > 20);
     let mut rows = Builder::default();
     let titles = [
@@ -297,7 +314,7 @@ fn fault_table(report: &RunReport) -> String {
         // The cut says what happens to the connections over a broken link. Name only the unusual
         // kinds, not `hold` and `reset`.
         let cut = fault.cut.filter(|cut| !Cut::DEFAULT.contains(cut));
-        let how = [
+        let details = [
             to_text(fault.shape),
             to_text(fault.crash.as_ref()),
             to_text(fault.strength),
@@ -309,11 +326,11 @@ fn fault_table(report: &RunReport) -> String {
                 .sync
                 .filter(|sync| *sync > 0)
                 .map(|sync| format!("at sync {sync}")),
-            fault.after.and_then(moment_cell),
+            fault.after.and_then(describe_trigger),
             fault.file.as_ref().map(|file| format!("of {file}")),
         ];
         let name = [fault.fault.to_string()].into_iter();
-        let name: Vec<String> = name.chain(how.into_iter().flatten()).collect();
+        let name: Vec<String> = name.chain(details.into_iter().flatten()).collect();
         let evidence = match (&fault.reason, fault.evidence.says.as_str()) {
             (Some(reason), "") => reason.clone(),
             (Some(reason), says) => format!("{says}; {reason}"),
@@ -345,7 +362,7 @@ fn fault_table(report: &RunReport) -> String {
     output::table(rows)
 }
 
-fn moment_cell(event: TriggerEvent) -> Option<String> {
+fn describe_trigger(event: TriggerEvent) -> Option<String> {
     if let TriggerEvent::Log(pattern) = event {
         return Some(format!("at `{pattern}`"));
     }
@@ -424,9 +441,9 @@ fn check_table(report: &RunReport) -> String {
     rows.push_record(["checker", "verdict", ""]);
     for check in &report.checks {
         let reason = check.reason.iter().map(|reason| format!(": {reason}"));
-        let said = check.about.clone() + &reason.collect::<String>();
-        let said = report.hosts.label_in(&said);
-        rows.push_record([check.checker, &check.verdict.to_string(), &said]);
+        let scope_and_reason = check.about.clone() + &reason.collect::<String>();
+        let scope_and_reason = report.hosts.label_in(&scope_and_reason);
+        rows.push_record([check.checker, &check.verdict.to_string(), &scope_and_reason]);
     }
     output::table(rows)
 }

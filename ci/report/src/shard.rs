@@ -1,8 +1,11 @@
-//! The results of one *part* (a shard) of a command that is split among hosts, in a file that
-//! `merge` reads.
+//! The result file of one *part* (a shard) of a suite, a soak or a check.
 //!
-//! Schedulers start a part again when its host is lost. So a part reads its own file first, resumes
-//! from there, and never drops a violation.
+//! `--shard 2/3` splits such a command among hosts. Each part writes its results to a file, and the
+//! command `tribunal merge` joins the files into one verdict.
+//!
+//! A CI scheduler starts a part again when its host is lost, so one part can have several *starts*.
+//! Each start reads the file that the previous one left, resumes from there, and overwrites it. A
+//! violation need not show a second time, so the file also keeps those of earlier starts.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,10 +32,12 @@ pub struct ShardResult<S = Summary> {
     pub format: u32,
     /// The command that was split, such as `suite trial.toml`.
     pub of: String,
-    /// All words of the command except `--shard` and `--out`, if `of` leaves some out.
+    /// The whole command line except `--shard` and `--out`, from which `merge` tells the user how
+    /// to run a missing part. Empty if `of` is enough for that.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub words: Vec<String>,
-    /// A digest of everything that all parts have in common: entries, bounds, options.
+    /// A digest of everything that all parts have in common: entries, bounds, options. `merge`
+    /// joins only parts with the same digest.
     pub plan: String,
     /// True if the command came to its end.
     pub is_complete: bool,
@@ -45,7 +50,8 @@ pub struct ShardResult<S = Summary> {
     pub pieces: usize,
     /// The unique states of a check.
     pub states: u64,
-    /// Goals that no search of this part reached. It is enough if another part does.
+    /// The goals that no search of this part reached, or the kinds of fault that took effect in
+    /// none of its runs. `merge` reports only those that every part missed.
     pub missed: BTreeSet<String>,
     /// True if a client made a request in some search of this part, and `None` if no search allowed
     /// one. A check without any request has tested too little, so `merge` needs one part with a
@@ -54,7 +60,9 @@ pub struct ShardResult<S = Summary> {
     pub has_requests: Option<bool>,
     #[serde(flatten)]
     pub summary: S,
-    /// Valid results by name. A soak only counts its valid runs.
+    /// The rows of the valid entries or searches. Empty for a soak, which records only the number
+    /// of its valid runs. `Summary::valid` is not serialized, so the file has the rows here, and
+    /// `read` moves them into the summary.
     pub valid: Vec<ResultRow>,
     /// The violations of earlier starts that the summary does not have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -65,6 +73,8 @@ pub struct ShardResult<S = Summary> {
 }
 
 impl<S: Serialize> ShardResult<S> {
+    /// Returns the results of the command `of`, with a digest of `plan` and of this program's
+    /// version. Without a `shard`, the command is its own only part.
     pub fn new(of: String, plan: impl Hash, shard: Option<(usize, usize)>, summary: S) -> Self {
         let mut hasher = DefaultHasher::new();
         (env!("CARGO_PKG_VERSION"), plan).hash(&mut hasher);
@@ -107,8 +117,11 @@ impl<S: Serialize> ShardResult<S> {
         }
     }
 
-    /// Keeps the violations of an earlier start, except those that this start takes over as its
-    /// own.
+    /// Copies the violations of an earlier start to `earlier_violations`, so that `merge` reports
+    /// them even if this start does not find them again.
+    ///
+    /// `is_taken_over` selects the results that the caller has put into its own summary, instead of
+    /// running them again. These are not copied, because they would be in the file twice.
     pub fn keep_violations_of(
         &mut self,
         earlier: ShardResult,
@@ -124,7 +137,8 @@ impl<S: Serialize> ShardResult<S> {
         }
     }
 
-    /// Returns a note that tells the user why `merge` will not agree with this start.
+    /// Returns a note for the user if an earlier start found a violation. This start may well end
+    /// as valid, and `merge` would then surprise the user by reporting that violation.
     pub fn describe_earlier_violations(&self, folder: &Path) -> Option<String> {
         let first = self.earlier_violations.first()?.runs.first()?.title();
         Some(format!(
@@ -140,8 +154,8 @@ impl<S: Serialize> ShardResult<S> {
     }
 
     /// Writes the results to a folder, in place of the file of an earlier start. A command also
-    /// does so when it begins, so that if it is killed, the earlier result is not mistaken for its
-    /// own.
+    /// calls this when it begins. Otherwise, if it were killed, `merge` would take the old file for
+    /// the result of the new start.
     pub fn save(&self, folder: &Path) -> anyhow::Result<()> {
         let file = self.file_in(folder);
         let text = serde_json::to_string(self)?;
@@ -230,32 +244,41 @@ fn read(file: &Path) -> anyhow::Result<ShardResult> {
     Ok(part)
 }
 
-/// Returns the items of one `shard`, in their original order, so that all shards take about equally
-/// long. `known` gives an item's time in seconds and its name. Without known times, the names
-/// decide.
+/// Divides the items among the parts so that all take about equally long, and returns those of the
+/// part `shard` in their original order.
+///
+/// `time_and_name` gives an item's expected time in seconds, and its name. Items with equal times
+/// are dealt out in the order of their names.
 pub fn select_shard<T>(
     all: Vec<T>,
-    known: impl Fn(&T) -> (f64, String),
+    time_and_name: impl Fn(&T) -> (f64, String),
     shard: (usize, usize),
 ) -> Vec<T> {
-    let (part, of) = shard;
-    let known: Vec<(f64, String)> = all.iter().map(known).collect();
-    // Go from the longest item to the shortest, and give each to the shard with the least work.
-    let mut order: Vec<usize> = (0..all.len()).collect();
-    order.sort_by(|one, other| {
-        let (one, other) = (&known[*one], &known[*other]);
-        other.0.total_cmp(&one.0).then_with(|| one.1.cmp(&other.1))
+    let (this_part, parts) = shard;
+    let known: Vec<(f64, String)> = all.iter().map(time_and_name).collect();
+    let mut longest_first: Vec<usize> = (0..all.len()).collect();
+    longest_first.sort_by(|one, other| {
+        let ((seconds, name), (other_seconds, other_name)) = (&known[*one], &known[*other]);
+        other_seconds
+            .total_cmp(seconds)
+            .then_with(|| name.cmp(other_name))
     });
-    // The milliseconds and the number of items of each shard.
-    let mut loads = vec![(0, 0); of];
-    let mut is_mine = vec![false; all.len()];
-    for index in order {
-        let least = (0..of).min_by_key(|part| (loads[*part], *part));
-        let least = least.unwrap_or(0);
-        loads[least].0 += (known[index].0 * 1000.0) as u64;
-        loads[least].1 += 1;
-        is_mine[index] = least + 1 == part;
+
+    // Give each item to the part with the least work so far, in milliseconds and then in items.
+    let mut loads = vec![(0_u64, 0); parts];
+    let mut is_selected = vec![false; all.len()];
+    for index in longest_first {
+        let least_loaded = (0..parts).min_by_key(|part| (loads[*part], *part));
+        let least_loaded = least_loaded.unwrap_or(0);
+        let (seconds, _) = &known[index];
+        let (millis, items) = &mut loads[least_loaded];
+        *millis += (seconds * 1000.0) as u64;
+        *items += 1;
+        is_selected[index] = least_loaded + 1 == this_part;
     }
-    let mine = all.into_iter().zip(is_mine).filter(|(_, is_mine)| *is_mine);
-    mine.map(|(one, _)| one).collect()
+    let selected = all
+        .into_iter()
+        .zip(is_selected)
+        .filter(|(_, is_selected)| *is_selected);
+    selected.map(|(item, _)| item).collect()
 }

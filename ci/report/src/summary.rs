@@ -1,5 +1,11 @@
-//! The summary of several results: failures first, grouped by kind, with the commands to repeat
-//! them. `soak` writes it for its runs, and `merge` for everything that several hosts found.
+//! The summary of many results. Failures come first, in groups of the same kind, with the commands
+//! that repeat them.
+//!
+//! `soak` and `run --seed-count` write it for their runs. `merge` writes it for everything that
+//! several hosts found, so a "run" here can also be an entry of a suite or a search of a check.
+//!
+//! The summary of a soak also says what it covered. A *choice* is one value of one option that the
+//! soak varies from run to run, such as the workload `set` or the fault `kill`.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
@@ -34,10 +40,12 @@ const MOMENTS_SHOWN: usize = 8;
 #[derive(Default, Serialize, Deserialize)]
 pub struct Summary {
     pub verdicts: VerdictCounts,
-    /// Requested kinds of fault that took effect in no run.
+    /// The requested kinds of fault that have not taken effect yet. The caller fills in all of
+    /// them, and `add_run` removes those of each run.
     #[serde(skip)]
     pub missed: BTreeSet<String>,
-    /// Runs without a valid verdict: the worst kind first, then the most frequent.
+    /// The invalid and unknown runs, in a group for each kind of failure. The invalid groups come
+    /// first, and among them the largest.
     pub kinds: Vec<FailureGroup>,
     #[serde(default, skip_serializing_if = "Totals::is_empty")]
     pub totals: Totals,
@@ -48,14 +56,15 @@ pub struct Summary {
     /// runs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<NoteGroup>,
-    /// The random choices of a soak's runs. A kind of fault counts if it took effect.
+    /// The number of runs with each choice. A kind of fault counts only if it took effect.
     #[serde(default, skip_serializing_if = "Coverage::is_empty")]
     pub covered: Coverage,
     /// For each system, the trigger points (*moments*) that its soaks know. `merge` reads them from
     /// their own files.
     #[serde(skip_deserializing, skip_serializing_if = "Vec::is_empty")]
     pub moments: Vec<MomentSummary>,
-    /// The runs that `--for` has cut short, one for each soak at most. They have no verdict.
+    /// The runs that the time limit `--for` has cut short, one for each soak at most. They have no
+    /// verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cut_runs: Vec<CutRun>,
     /// The choices that a soak had no time for. Other shards may have covered them.
@@ -73,7 +82,7 @@ pub struct Summary {
     pub valid: Vec<ResultRow>,
     #[serde(skip)]
     pub time: Duration,
-    /// The number of runs that were requested, if the series has a fixed number.
+    /// The number of runs that were requested, as with `--seed-count`. `None` for a soak.
     #[serde(skip)]
     pub planned: Option<u32>,
 }
@@ -97,6 +106,7 @@ pub struct CutRun {
 /// The choices that no run of a soak had.
 #[derive(Serialize)]
 pub struct UntriedChoices {
+    /// Their number.
     pub choices: u64,
     /// The least time for a soak that covers all choices, at the pace of this one.
     pub seconds_needed: f64,
@@ -105,6 +115,7 @@ pub struct UntriedChoices {
 /// The notes of one kind from several runs, which say that a run tested too little.
 #[derive(Serialize, Deserialize)]
 pub struct NoteGroup {
+    /// The subject of the notes, such as a low rate of operations.
     pub kind: ThinKind,
     /// The note of the first run, and its seed.
     pub note: String,
@@ -113,16 +124,19 @@ pub struct NoteGroup {
     pub count: u64,
 }
 
-/// Runs that failed in the same way.
+/// Runs of one system that failed in the same way. `Summary::add_group` also takes valid runs in
+/// this form.
 #[derive(Serialize, Deserialize)]
 pub struct FailureGroup {
     /// The system's name, including that of a seeded bug.
     pub system: String,
+    /// The way in which the runs failed, such as `linearizability: A stale read`.
     pub kind: String,
     pub verdict: Conclusion,
     pub runs: Vec<ResultRow>,
 }
 
+/// The result of one run, one entry of a suite, or one search.
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ResultRow {
@@ -131,12 +145,14 @@ pub struct ResultRow {
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
+    /// The violation, or the reason why the verdict is unknown.
     pub why: String,
     #[serde(skip_serializing_if = "Hosts::is_empty")]
     pub hosts: Hosts,
     pub operations: OpCounts,
-    /// The number of faults that had an effect, as in `3 of 5`, and their kinds.
+    /// The number of faults that had an effect, as in `3 of 5`.
     pub faults: String,
+    /// The kinds of those faults, as in `kill, pause`.
     pub struck: String,
     pub seconds: f64,
     pub began_unix_ms: u64,
@@ -145,7 +161,8 @@ pub struct ResultRow {
 }
 
 impl Summary {
-    /// Counts a run, and returns the number of runs of its kind. `None` for a valid run.
+    /// Counts a run. `time` is the time of all runs so far. Returns the number of runs that have
+    /// failed in the same way, or `None` for a valid run.
     pub fn add_run(&mut self, report: &RunReport, time: Duration) -> Option<usize> {
         self.time = time;
         self.totals.add(Totals::of_run(report));
@@ -183,30 +200,30 @@ impl Summary {
         self.cut_runs.push(run);
     }
 
-    /// Counts the choices that no run had, and estimates the time for them. A run chooses one value
-    /// of most options, so the option with the most untried values decides how many runs are
-    /// missing.
+    /// Fills in `untried`: counts the choices that no run had, and estimates the `--for` that would
+    /// cover all of them.
     ///
-    /// `blind_runs` is the number of runs that were random, and not targeted at a trigger point.
-    /// Only they choose all options.
+    /// A run has one value of most options. So if 2 workloads and 1 size are untried, at least 2
+    /// more runs are needed. But only a run with random options makes choices, and a soak also has
+    /// runs that target trigger points. `blind_runs` is the number of random runs that it began.
     pub fn estimate_untried(&mut self, blind_runs: u32) {
-        let (untried, runs) = (
-            self.covered.untried(),
-            self.verdicts.total().min(blind_runs),
-        );
-        // `untried` has the option of each untried choice, so an option appears once for each of
-        // its untried values.
+        // The option of each untried choice, such as [workload, workload, sizes].
+        let untried = self.covered.untried();
         let by_option = untried.chunk_by(|one, other| one == other);
         let missing_runs = by_option.map(<[_]>::len).max().unwrap_or(0);
-        if missing_runs == 0 || runs == 0 {
+        // A run that was begun may have ended without a verdict.
+        let random_runs = self.verdicts.total().min(blind_runs);
+        if missing_runs == 0 || random_runs == 0 {
             return;
         }
 
-        let cut: f64 = self.cut_runs.iter().map(|run| run.seconds).sum();
-        let per_run = (self.time.as_secs_f64() - cut) / f64::from(runs);
+        // A longer soak would make more targeted runs too. So include their time in the time per
+        // random run.
+        let unfinished_seconds: f64 = self.cut_runs.iter().map(|run| run.seconds).sum();
+        let per_run = (self.time.as_secs_f64() - unfinished_seconds) / f64::from(random_runs);
         self.untried = Some(UntriedChoices {
             choices: untried.len() as u64,
-            seconds_needed: per_run * (f64::from(runs) + missing_runs as f64),
+            seconds_needed: per_run * (f64::from(random_runs) + missing_runs as f64),
         });
     }
 
@@ -216,7 +233,7 @@ impl Summary {
             return None;
         }
         let needed = self.cut_runs.iter().map(|run| run.seconds_needed);
-        needed.reduce(f64::max).map(as_flag)
+        needed.reduce(f64::max).map(to_time_limit)
     }
 
     fn why_no_run(&self) -> String {
@@ -249,7 +266,7 @@ impl Summary {
         lines.extend(self.covered.lines());
         if let Some(untried) = &self.untried {
             let choices = plural(untried.choices, "choice");
-            let needed = as_flag(untried.seconds_needed);
+            let needed = to_time_limit(untried.seconds_needed);
             lines.push(format!(
                 "untried: {choices}; covering all needs at least --for {needed}"
             ));
@@ -257,7 +274,7 @@ impl Summary {
         lines.extend(self.moments.iter().flat_map(MomentSummary::lines));
         for run in &self.cut_runs {
             let (seed, spent) = (run.seed, HumanTime(to_duration(run.seconds)));
-            let needed = as_flag(run.seconds_needed);
+            let needed = to_time_limit(run.seconds_needed);
             lines.push(format!(
                 "cut:     seed {seed} does not count: --for ended it after {spent}, and it needs up to {needed}"
             ));
@@ -327,7 +344,8 @@ impl Summary {
         }
     }
 
-    /// Takes over the results of an earlier start of the same soak, before this start has any.
+    /// Resumes a soak that was stopped and started again, with the summary that it had saved. Call
+    /// this before adding any run.
     pub fn go_on_from(&mut self, mut earlier: Summary) {
         self.time = earlier.time;
         // The earlier runs have already removed from `missed` the faults that took effect. Without
@@ -348,9 +366,9 @@ impl Summary {
         let worst = self.kinds.first().map(|kind| kind.verdict);
         let rows = self.kinds.iter().flat_map(|kind| &kind.runs);
         let reasons = rows.map(|row| format!("{}: {}", row.title(), row.why));
-        let none = (self.verdicts.total() == 0).then(|| self.why_no_run());
-        let none = none.or_else(|| self.what_never_happened());
-        let reasons: Vec<String> = reasons.take(GROUP_SHOWN).chain(none).collect();
+        let no_run = (self.verdicts.total() == 0).then(|| self.why_no_run());
+        let tested_too_little = no_run.or_else(|| self.what_never_happened());
+        let reasons: Vec<String> = reasons.take(GROUP_SHOWN).chain(tested_too_little).collect();
         match worst {
             Some(Conclusion::Invalid) => (Conclusion::Invalid, None),
             _ if reasons.is_empty() => (Conclusion::Valid, None),
@@ -382,7 +400,7 @@ impl Summary {
     /// Returns the first line, with the numbers of runs by verdict.
     pub fn heading(&self) -> String {
         let runs = self.verdicts.total();
-        let cut = match self.planned.filter(|planned| *planned != runs) {
+        let of_planned = match self.planned.filter(|planned| *planned != runs) {
             None => String::new(),
             Some(planned) => format!(" of {planned}"),
         };
@@ -391,12 +409,12 @@ impl Summary {
             _ => "runs",
         };
         let (time, verdicts) = (HumanTime(self.time), self.verdicts);
-        let missed = match self.time_for_first_run() {
+        let gap = match self.time_for_first_run() {
             Some(_) => Some(self.why_no_run()),
             None => self.what_never_happened(),
         };
-        let missed = missed.map_or_else(String::new, |missed| format!("; {missed}"));
-        format!("{runs}{cut} {noun} in {time}: {verdicts}{missed}")
+        let gap = gap.map_or_else(String::new, |gap| format!("; {gap}"));
+        format!("{runs}{of_planned} {noun} in {time}: {verdicts}{gap}")
     }
 
     pub fn show(&self) -> String {
@@ -505,14 +523,17 @@ impl fmt::Display for VerdictCounts {
 
 impl ResultRow {
     fn new(report: &RunReport) -> ResultRow {
-        let broken = report.first_check(Conclusion::Invalid);
-        let said = broken.map(|check| check_sentence(check).unwrap_or(&check.about).to_owned());
+        let failed_check = report.first_check(Conclusion::Invalid);
+        let violation =
+            failed_check.map(|check| check_sentence(check).unwrap_or(&check.about).to_owned());
         let effective = report.faults.iter().filter(|fault| fault.effective);
         let struck: BTreeSet<String> = effective.clone().map(|it| it.fault.to_string()).collect();
         ResultRow {
             name: String::new(),
             seed: Some(report.seed),
-            why: said.or_else(|| report.reason.clone()).unwrap_or_default(),
+            why: violation
+                .or_else(|| report.reason.clone())
+                .unwrap_or_default(),
             hosts: report.hosts.clone(),
             operations: report.operations,
             faults: format!("{} of {}", effective.count(), report.faults.len()),
@@ -539,7 +560,8 @@ fn to_duration(seconds: f64) -> Duration {
     Duration::try_from_secs_f64(seconds).unwrap_or_default()
 }
 
-fn as_flag(seconds: f64) -> Time {
+/// Rounds seconds up to a value that the user can pass to `--for`.
+fn to_time_limit(seconds: f64) -> Time {
     Time::rounded_up(to_duration(seconds))
 }
 

@@ -13,6 +13,7 @@ use super::moment_memory::{MomentMemory, MomentTarget, Tries};
 use super::moments::{LoadChoice, Moment, MomentLead};
 use super::node_logs::OUTPUT;
 
+/// Returns the moment at which a node logs a line that matches `pattern`.
 pub fn line(pattern: &str) -> Moment {
     Moment {
         service: String::new(),
@@ -21,6 +22,7 @@ pub fn line(pattern: &str) -> Moment {
     }
 }
 
+/// Returns the simplest lead: the load by itself, without any fault.
 pub fn lead_at(node: &str) -> MomentLead {
     MomentLead {
         node: node.to_owned(),
@@ -30,14 +32,16 @@ pub fn lead_at(node: &str) -> MomentLead {
     }
 }
 
-/// Adds a moment that has come `count` times.
+/// Records that `moment` came `count` times, and that it was first seen after `lead`. Later runs
+/// can then repeat the lead, and target the moment with a fault.
 pub fn add(memory: &mut MomentMemory, lead: &MomentLead, moment: &Moment, count: u64) {
     memory.record_mut(moment).count += count;
-    // `true` says that no earlier situation had this moment.
-    let target = MomentTarget::new(moment.clone(), true);
+    let is_first_seen_here = true;
+    let target = MomentTarget::new(moment.clone(), is_first_seen_here);
     memory.situation_mut(lead).join_target(target);
 }
 
+/// Records that `fault` was injected at `moment` once, after the soaks had run for `seconds`.
 pub fn add_try(memory: &mut MomentMemory, moment: &Moment, fault: FaultKind, seconds: f64) {
     let tries = Tries {
         count: 1,
@@ -46,7 +50,8 @@ pub fn add_try(memory: &mut MomentMemory, moment: &Moment, fault: FaultKind, sec
     memory.record_mut(moment).tried.insert(fault, tries);
 }
 
-/// Writes the log of a node with its index, for a history that began in 1970.
+/// Writes the log of a node, and the index file that gives each line its time. The times are in
+/// milliseconds since 1970, so the test's history must begin at time 0.
 pub fn write_log(run: &Path, node: &str, lines: &[(u64, impl AsRef<str>)]) {
     let folder = run.join("nodes").join(node);
     let (mut log, mut index) = (String::new(), String::new());

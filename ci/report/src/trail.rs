@@ -1,12 +1,21 @@
-//! The *trail* of a violation: the times at which it may have been caused. Ranks the faults by how
-//! close they came to those times.
+//! Guesses which fault caused a violation, so that a report can name it and show the log lines
+//! around it.
+//!
+//! The *trail* of a violation holds the times at which it may have been caused. Usually these are
+//! the times of the operations in its counterexample. `Trail::rank` orders the faults of the run by
+//! how close they came to the trail, in one of two ways:
+//!
+//! 1. Usually, `weigh` gives each fault a weight. Say that a client writes 3 at 1 s, and reads the
+//!    older value at 20 s. A fault just after the write ranks high, because the system was still
+//!    syncing or replicating it. A crash at any time in between ranks higher still.
+//! 2. Some reads are *eventual*: they may be wrong until the system has finished its work in the
+//!    background, such as queued jobs. If such a read is still wrong after the heal, some of that
+//!    work was lost. Any change of the key may have begun that work, so the trail has all of them.
+//!    Each failing key then has one vote, which `share_blame` divides among the faults that were
+//!    close to its changes.
 //!
 //! The ranking proves nothing. It uses only times and kinds of fault, and knows nothing about the
 //! system.
-//!
-//! Some reads are *eventual*: they may be wrong until the system has finished its work in the
-//! background, such as queued jobs. If such a read is still wrong after the heal, some of that work
-//! is *missing*.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -31,10 +40,11 @@ const AFTERMATH_NS: u64 = 500_000_000;
 /// Like `AFTERMATH_NS`, for work in the background, which waits in a queue first.
 const BACKGROUND_NS: u64 = 1_000_000_000;
 
-/// The time that is searched before a violation that is a single moment. It covers a usual timeout.
+/// The time before a violation in which its cause is sought, if no operation shows where to begin.
+/// This covers a usual timeout.
 const LOOK_BACK_NS: u64 = 2_000_000_000;
 
-// The weights add to the closeness of a fault, which is 1 during an operation of the trail.
+// The weight of a fault begins with its `closeness`, from 0 to 1. The next two constants add to it.
 
 /// The weight of a crash, which can lose a change of any age, and of a lost response, which can
 /// repeat the change that it hits. Each of these outweighs any fault that was merely close.
@@ -45,36 +55,40 @@ const LOSS_WEIGHT: f64 = 1.5;
 const HINT_WEIGHT: f64 = 0.3;
 
 /// The factor for a fault that hits only nodes that serve clients, if an eventual read is wrong.
-/// Such a fault is less likely to have lost work in the background.
+/// Work in the background is more likely to be lost behind these nodes, in a queue or a worker.
 const FOREGROUND_FACTOR: f64 = 0.3;
 
 /// The number of faults whose log lines matter, if several may have lost work in the background.
 const LIKELY_FAULTS_MAX: usize = 3;
 
-/// The factor for a fault after which the same request still got a right response.
-const CLEARED_FACTOR: f64 = 0.25;
+/// The factor for a fault that was over before `Trail::last_right`.
+const BEFORE_LAST_RIGHT_FACTOR: f64 = 0.25;
 
 #[derive(Clone)]
 pub struct Trail {
     /// The span from the first operation until the violation was complete.
     pub window: Span,
-    /// The operations before the wrong one, or the changes of its key.
+    /// The operations that led to the wrong response, without the wrong operation itself.
     operations: Vec<Span>,
     /// The operation with the wrong response, or the moment of the violation.
     wrong: Span,
-    /// The invocation of the last equal request that the same node answered correctly.
+    /// The last time at which the system seemed right, or 0. Usually, the same node then answered
+    /// the same request correctly. That is only a hint, so earlier faults just get less weight.
     last_right: u64,
-    /// The time before which a fault that was over is known not to be the cause.
+    /// The time that a caller has passed to `clear_until`, or 0. Unlike `last_right`, this rules
+    /// earlier faults out.
     cleared_until: u64,
-    /// The nodes that have served the operations.
+    /// The nodes to which clients sent the operations of the trail. For an eventual read, the nodes
+    /// to which they sent any operation at all.
     serving_nodes: BTreeSet<String>,
-    /// Set if the wrong read waits for work in the background. Its proof does not say which work is
-    /// missing, so the trail has all changes of the key.
+    /// Set if the wrong read is eventual. Selects the second way of ranking.
     pub changes: Option<KeyChanges>,
 }
 
+/// The times at which the failing keys were changed, for a wrong eventual read.
 #[derive(Clone)]
 pub struct KeyChanges {
+    /// The key of the counterexample.
     pub key: Option<Value>,
     /// The span from the first change of this key until the end of its last one.
     pub time: Span,
@@ -88,15 +102,16 @@ pub struct TimedFault {
     pub id: Option<u64>,
     pub outline: FaultOutline,
     pub time: Span,
-    /// The time from which the nodes felt the fault. A power loss first waits for a sync, and they
-    /// serve until then.
+    /// The time from which the nodes felt the fault, for sentences and timelines. The ranking does
+    /// not use it. A power loss first waits for a sync, and the nodes serve until then.
     pub struck: u64,
 }
 
 pub struct RankedFault {
     pub fault: TimedFault,
     weight: f64,
-    /// The number of failing keys that changed during the fault, or just before.
+    /// The number of failing keys that changed during the fault, or just before. Only counted for
+    /// an eventual read.
     pub failing_keys: usize,
 }
 
@@ -133,7 +148,11 @@ impl Trail {
         })
     }
 
-    /// Returns the trail of a key without a valid order. `failing_keys` are all such keys.
+    /// Returns the trail of a key whose operations have no valid order. `failing_keys` are all such
+    /// keys.
+    ///
+    /// `witness` is the checker's counterexample. Its `prefix` is the shortest beginning of the
+    /// history that has no order, and `refuted` is the operation with the wrong response.
     pub fn of_key(history: &History, witness: &Witness, failing_keys: &[Value]) -> Option<Trail> {
         let all = history.operations().ok()?;
         let begun = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
@@ -164,6 +183,7 @@ impl Trail {
 
         // An eventual read has no last right response, since the earlier ones may be just as wrong.
         if is_eventual {
+            // `share_blame` must tell the nodes that serve any client from those behind them.
             trail.serving_nodes = all.iter().flat_map(|it| it.node.clone()).collect();
             trail.changes = earlier.map(|time| KeyChanges {
                 key: witness.key.clone(),
@@ -224,6 +244,8 @@ impl Trail {
         ranked
     }
 
+    /// Returns the weight of a fault in the usual ranking: its closeness to the trail, plus a
+    /// weight for each further sign that it is the cause.
     fn weigh(&self, fault: &TimedFault) -> f64 {
         let (time, outline) = (&fault.time, &fault.outline);
         if time.end < self.window.start {
@@ -231,11 +253,13 @@ impl Trail {
         }
 
         let mut weight = closeness(time, &self.operations, AFTERMATH_NS);
-        // A fault during the wrong operation is as close as can be. A fault that ended after all
-        // other operations had begun came right before the wrong one, which is a hint.
+        // A fault during the wrong operation is as close as can be. Otherwise, a fault may be far
+        // from all operations, and still be the last thing that happened: no other operation of the
+        // trail began between its end and the wrong one. That is worth a hint.
+        let has_no_later_operation = self.operations.iter().all(|it| it.start < time.end);
         if overlaps(time, &self.wrong) {
             weight = 1.0;
-        } else if self.operations.iter().all(|it| it.start < time.end) {
+        } else if has_no_later_operation {
             weight = weight.max(HINT_WEIGHT);
         }
 
@@ -252,7 +276,8 @@ impl Trail {
         // An *edge* is the calls from one service to another. A fault on it, like a lost response,
         // can make the caller retry, and so apply a change twice.
         let may_repeat = outline.kind() == Some(FaultKind::LostAnswers) || outline.is_on_edge();
-        if fault.is_crash() || may_repeat && !hit.is_empty() {
+        let may_have_repeated = may_repeat && !hit.is_empty();
+        if fault.is_crash() || may_have_repeated {
             weight += LOSS_WEIGHT;
         }
         let is_serving = |node: &str| self.serving_nodes.contains(node);
@@ -261,23 +286,26 @@ impl Trail {
         }
 
         // An operation that the fault has hit may take effect after the heal.
-        let over = hit.iter().map(|it| it.end).fold(time.end, u64::max);
-        if over < self.last_right {
-            weight *= CLEARED_FACTOR;
+        let effects_end = hit.iter().map(|it| it.end).fold(time.end, u64::max);
+        if effects_end < self.last_right {
+            weight *= BEFORE_LAST_RIGHT_FACTOR;
         }
         weight
     }
 
-    /// Divides the one vote of a failing key among the faults. So a key that changed only briefly
-    /// says more than one that met every fault of the run.
+    /// Divides the one vote of a failing key among the faults, by their closeness to its `changes`.
+    /// A key that changed near only one fault gives that fault nearly the whole vote. A key that
+    /// changed all the time gives each fault a little.
     fn share_blame(&self, changes: &[Span], faults: &mut [RankedFault]) {
         let mut shares = Vec::new();
         for it in faults.iter_mut() {
-            // A crash cannot lose the work for a later change.
+            // A crash loses only work that existed when it came. The changes while the node is down
+            // are safe from it, so only its start counts.
             let Span { start, end } = it.fault.time;
             let time = start..if it.fault.is_crash() { start } else { end };
             let closeness = closeness(&time, changes, BACKGROUND_NS);
-            it.failing_keys += usize::from(closeness >= 0.5);
+            let is_within_half_life = closeness >= 0.5;
+            it.failing_keys += usize::from(is_within_half_life);
 
             let is_serving = |node: &str| self.serving_nodes.contains(node);
             let is_in_foreground = it.fault.outline.nodes_and_callers().all(is_serving);
@@ -333,6 +361,7 @@ impl TimedFault {
         self.outline.kind().is_some_and(FaultKind::ends_processes)
     }
 
+    /// Returns the faults that had an effect, from the report of a run.
     pub fn all_of_run(faults: &[FaultReport]) -> Vec<TimedFault> {
         let effective = faults.iter().filter(|fault| fault.effective);
         let timed = effective.map(|fault| TimedFault {
@@ -344,6 +373,7 @@ impl TimedFault {
         timed.collect()
     }
 
+    /// Returns the faults that had an effect, from the nemesis events of a history.
     pub fn all_of_history(history: &History) -> Vec<TimedFault> {
         let mut timed = Vec::new();
         for fault in faults(history, u64::MAX) {
@@ -393,31 +423,34 @@ fn overlaps(one: &Span, other: &Span) -> bool {
     one.start <= other.end && other.start <= one.end
 }
 
-/// Returns 1 for a fault during one of the operations, and less the later it comes after one.
+/// Returns 1 for a fault during one of the operations, and less the later it comes after one: 0.5
+/// after `half_life_ns`. Returns 0 for a fault that was over before all of them.
 fn closeness(fault: &Span, operations: &[Span], half_life_ns: u64) -> f64 {
     let before = operations.iter().filter(|it| it.start <= fault.end);
     let gap = before.map(|it| fault.start.saturating_sub(it.end)).min();
     gap.map_or(0.0, |gap| 1.0 / (1.0 + gap as f64 / half_life_ns as f64))
 }
 
-/// Returns whether the operation with this name is a read that is repeated after the heal.
+/// Returns whether the user's model declares the operation `f` to be an eventual read.
 pub fn is_eventual(witness: &Witness, f: &str) -> bool {
     let operation = witness.spec.model().and_then(|model| model.operation(f));
     operation.is_some_and(|it| it.access == Access::Eventually)
 }
 
-/// Selects the operations of the proof, or the changes of the key if the proof names none.
+/// Returns a filter for the operations of the key that belong to the trail.
 fn in_trail_of(witness: &Witness, is_eventual: bool) -> impl Fn(&&Operation) -> bool {
+    // A counterexample lists the operations that contradict each other (`needed`), and those that
+    // may have taken effect too (`optional`).
     let listed = witness.needed.iter().chain(&witness.optional);
     let listed: BTreeSet<u64> = listed.map(|it| it.invoked).collect();
-    // A proof that lists only one operation shows no cause, and that of an eventual read does not
-    // say which work is missing. Both get all changes of the key, in the last arm.
     move |operation| match listed.len() {
-        // A proof that is too large to list covers its whole window.
+        // There were too many to list. Take the changes in the part of the history that has them.
         0 if !is_eventual => {
             operation.invoked >= witness.window.first && is_change(witness, operation)
         }
         2.. if !is_eventual => listed.contains(&operation.invoked),
+        // A single operation shows no cause, and the counterexample of an eventual read does not
+        // say which work was lost. Take all changes of the key.
         _ => is_change(witness, operation),
     }
 }
@@ -468,7 +501,13 @@ mod tests {
         (time.start * 1e9) as u64..(time.end * 1e9) as u64
     }
 
-    /// The ids of the faults of one run, the likeliest first.
+    // The ids of the faults in `ranked`.
+    const PAUSE: u64 = 0;
+    const CACHE_KILL: u64 = 1;
+    const LOST_ANSWERS: u64 = 2;
+    const DB_KILL: u64 = 3;
+
+    /// Ranks four faults of one run, and returns their ids, the likeliest first.
     fn ranked(trail: &Trail) -> Vec<u64> {
         let all = [
             ("pause", "db", 0.1..0.5),
@@ -504,14 +543,26 @@ mod tests {
 
     #[test]
     fn a_crash_comes_first_unless_answers_were_lost_during_a_change() {
-        assert_eq!(ranked(&trail(3.9..4.0)), [1, 3, 2, 0]);
-        assert_eq!(ranked(&trail(4.2..4.4)), [2, 1, 3, 0]);
+        // Both kills come first. That of the cache is closer to a change.
+        assert_eq!(
+            ranked(&trail(3.9..4.0)),
+            [CACHE_KILL, DB_KILL, LOST_ANSWERS, PAUSE]
+        );
+        // The second change comes while responses are lost.
+        assert_eq!(
+            ranked(&trail(4.2..4.4)),
+            [LOST_ANSWERS, CACHE_KILL, DB_KILL, PAUSE]
+        );
 
+        // A right response came after the cache was back.
         let with_right_answer = Trail {
             last_right: seconds(3.5..3.5).start,
             ..trail(3.9..4.0)
         };
-        assert_eq!(ranked(&with_right_answer), [3, 2, 1, 0]);
+        assert_eq!(
+            ranked(&with_right_answer),
+            [DB_KILL, LOST_ANSWERS, CACHE_KILL, PAUSE]
+        );
     }
 
     #[test]
@@ -520,7 +571,7 @@ mod tests {
             window: seconds(time.clone()),
             ..trail(time)
         };
-        assert_eq!(ranked(&at(10.1..10.2)), [3]);
+        assert_eq!(ranked(&at(10.1..10.2)), [DB_KILL]);
         assert_eq!(ranked(&at(15.1..15.2)), [0; 0]);
     }
 
@@ -535,7 +586,8 @@ mod tests {
             serving_nodes: BTreeSet::new(),
             changes: None,
         };
-        assert_eq!(ranked(&trail), [1, 0, 2]);
+        // The pause held up the change, and responses were lost during the wrong read.
+        assert_eq!(ranked(&trail), [CACHE_KILL, PAUSE, LOST_ANSWERS]);
     }
 
     #[test]
@@ -548,10 +600,11 @@ mod tests {
             of_failing_keys: vec![trail.operations.clone(), other_key],
         });
         // The other key changed while the cache was dead already.
-        assert_eq!(ranked(&trail), [2, 1, 3, 0]);
+        assert_eq!(ranked(&trail), [LOST_ANSWERS, CACHE_KILL, DB_KILL, PAUSE]);
 
         trail.changes.as_mut().unwrap().of_failing_keys.pop();
         trail.serving_nodes.insert("app".to_owned());
-        assert_eq!(ranked(&trail), [1, 2, 3, 0]);
+        // The lost responses hit only the app, which serves the clients.
+        assert_eq!(ranked(&trail), [CACHE_KILL, LOST_ANSWERS, DB_KILL, PAUSE]);
     }
 }

@@ -1,6 +1,18 @@
-//! Finds lost writes that a weaker consistency model would accept. Such a model lets a new session
-//! read any old state, so it accepts a store that has lost its data. It may also order two writes
-//! against real time, unless one has seen the other.
+//! Finds lost writes in registers that are checked against a weaker model than linearizability,
+//! such as sequential consistency. Such a model lets a new session read any old state, so it would
+//! accept a store that has lost its data.
+//!
+//! An old value in the final reads is not proof enough, because the model may order writes against
+//! real time:
+//!
+//! ```text
+//! client A   write 1   ok
+//! client B   write 2   ok    later
+//! final reads -> 1           right, if the store has put B's write first
+//! ```
+//!
+//! That order is impossible if B had read or written 1 before its write, or if 1 is the initial
+//! value. Only then is the write of 2 lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +23,7 @@ use super::scene::Scene;
 use super::{Context, Diagnosis, examples};
 
 /// Finds registers that have lost an acknowledged write: they end with their initial value, or with
-/// a value that the writer had already seen.
+/// a value that the client of that write had already seen before it.
 pub fn find_lost_writes(history: &History, context: Context<'_>) -> Option<Diagnosis> {
     let scene = Scene::new(history, context);
     examples::of_findings(&scene, &find_losses(&scene))
@@ -28,6 +40,7 @@ pub fn find_lacking_keys(history: &History) -> BTreeSet<Value> {
         .collect()
 }
 
+/// `scene` is the history with its indexes.
 fn find_losses<'a>(scene: &'a Scene<'_>) -> Vec<Finding<'a>> {
     let keys = BTreeSet::from_iter(scene.operations.iter().map(|it| it.key.as_ref()));
     let first_seen = first_seen(scene);
@@ -41,9 +54,12 @@ fn find_losses<'a>(scene: &'a Scene<'_>) -> Vec<Finding<'a>> {
         };
         let (write, old) = (write.operation, finding.read.value);
         let seen = first_seen.get(&(write.process, write.key.as_ref(), old));
-        // `is_plain` means that the old value has only one possible source.
-        finding.is_plain
-            && (*old == scene.history.header.initial || seen.is_some_and(|at| *at <= write.invoked))
+        let writer_had_seen_it = seen.is_some_and(|at| *at <= write.invoked);
+        let is_initial = *old == scene.history.header.initial;
+        // If the old value has several sources, the final reads may have returned another one,
+        // which can follow the missed write.
+        let has_one_source = finding.is_plain;
+        has_one_source && (is_initial || writer_had_seen_it)
     });
     findings
 }

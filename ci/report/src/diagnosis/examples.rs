@@ -1,7 +1,18 @@
-//! Chooses the example of each kind of anomaly, for `diagnose`.
+//! Builds the examples that a report shows for an invalid history. An example is a sentence and a
+//! few *steps*: operations with their nodes and times, and the faults among them. There are two
+//! ways to get them:
 //!
-//! A [`Finding`] is one occurrence of an anomaly. A [`Scene`] is the history, indexed with its
-//! faults and roles. A [`Trail`] is the time in which the cause of an anomaly is looked for.
+//! - `of_findings` is for registers whose wrong reads have been classified, for example as lost
+//!   writes. Each occurrence is a [`Finding`]. It chooses the clearest one of each kind.
+//! - `of_proof` is for everything else. It turns the checker's own counterexample into one example.
+//!
+//! The checker can also print its counterexample itself, as a *drawing*. Two flags in `Anomalies`
+//! keep the report from showing both. `are_complete` hides the drawing, and `are_steps_drawn` hides
+//! the steps.
+//!
+//! A [`Scene`] is the history, indexed with its faults and roles. A [`Trail`] is the time in which
+//! the cause of an anomaly is looked for. An operation's `invoked` is the index of its first event,
+//! which identifies it and orders it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -79,8 +90,8 @@ fn keys_of<'f, 'a: 'f>(
         .collect()
 }
 
-/// Returns the findings of one kind. A plain stale read is one of which no more is known, so it
-/// counts only on a key without another kind.
+/// Returns the findings of one kind. `StaleRead` only means that nothing more is known about a
+/// read. So it is left out on a key that has a more specific finding.
 fn select<'f, 'a>(findings: &'f [Finding<'a>], anomaly: &Anomaly) -> Vec<&'f Finding<'a>> {
     let (mut selected, others): (Vec<_>, Vec<_>) =
         findings.iter().partition(|it| it.anomaly == *anomaly);
@@ -145,8 +156,8 @@ fn example(scene: &Scene<'_>, finding: &Finding<'_>, of_kind: &[&Finding<'_>]) -
 /// Returns the trail of a finding, from the write that was missed until the wrong read.
 fn trail_of(scene: &Scene<'_>, finding: &Finding<'_>) -> Option<Trail> {
     let since = match finding.cause {
-        // A write that was applied twice began before the missed one, so its trail keeps all
-        // evidence.
+        // If an old write was applied twice, reads miss the newer write that it overwrote. The
+        // cause lies with the old write, which began earlier. So that trail keeps all the evidence.
         Cause::Missed(write, _) if finding.anomaly != Anomaly::AppliedTwice => {
             write.operation.invoked
         }
@@ -185,7 +196,11 @@ pub fn add_unclassified(
     });
 }
 
-/// Adds the lines, the nodes, the times and the faults to the checker's own evidence.
+/// Builds the example for a checker's counterexample, with the nodes, the times and the faults that
+/// it lacks.
+///
+/// `Proof::Order` says that the operations on one key have no valid order. `Proof::Operations`
+/// lists some operations that contradict each other, such as a cycle of transactions.
 pub fn of_proof(
     scene: &Scene<'_>,
     proof: Proof<'_>,
@@ -207,16 +222,17 @@ pub fn of_proof(
             let trail = Trail::of_key(scene.history, witness, failing_keys);
             wrong_operation = witness.refuted.as_ref().map(|it| it.invoked);
 
-            // A read may stay wrong because work in the background, such as the update of a cache,
-            // was never done. The evidence is then a final read, which points to no cause and needs
-            // no steps. An imported history gets them anyway, since they give the lines in its
-            // file.
-            let is_in_background = trail.as_ref().is_some_and(|it| it.changes.is_some());
-            if !is_in_background || scene.history.is_imported() {
+            // A user's model can have *eventual* reads, which show the result of background work
+            // such as the update of a cache. Only their trails have `changes`. The evidence is then
+            // a final read, which points to no cause and needs no steps. An imported history gets
+            // them anyway, since they give the lines in its file.
+            let is_eventual_read = trail.as_ref().is_some_and(|it| it.changes.is_some());
+            if !is_eventual_read || scene.history.is_imported() {
                 example.steps = steps_of_order(scene, witness, trail.as_ref());
             }
 
-            // Only the drawing has the states of a user's model.
+            // Hide the drawing if the steps have the whole proof. Keep it for a user's model, whose
+            // states only it shows.
             anomalies.are_complete = (1..=OPERATIONS_MAX).contains(&witness.needed.len())
                 && !example.steps.is_empty()
                 && witness.spec.model().is_none();
@@ -260,6 +276,13 @@ pub fn of_proof(
     }
 }
 
+/// Returns the steps for a key without a valid order. They are *proof*, or *context* that the
+/// terminal may fold. The `witness` has:
+///
+/// - `refuted`: the operation that no order explains;
+/// - `needed`: the operations that took effect, and that have no order among themselves;
+/// - `optional`: operations that may have taken effect too, which would not help;
+/// - `steps`: the end of the longest partial order.
 fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -> Vec<Step> {
     let find = |shown: &WitnessOp| scene.operation(shown.invoked);
     let wrong = witness.refuted.as_ref().and_then(find);
@@ -274,11 +297,12 @@ fn steps_of_order(scene: &Scene<'_>, witness: &Witness, trail: Option<&Trail>) -
     match wrong {
         Some(wrong) if witness.spec.is_register() => story::steps(scene, &proof, wrong, trail),
         _ => {
-            // Leave out the optional operations of a model, which are nearly all of them. Those of
-            // a lock are its releases, without which the others make no sense.
             let optional = witness.optional.iter().filter_map(find);
             match witness.spec.model() {
+                // With a user's model, nearly all operations are optional, so leave them out.
                 Some(_) => {}
+                // A built-in object may need them. For a lock they are the releases, without which
+                // the rest makes no sense.
                 None if witness.optional.len() <= OPERATIONS_MAX => proof.extend(optional),
                 None => context.extend(optional),
             }

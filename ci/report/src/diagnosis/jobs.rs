@@ -1,5 +1,9 @@
-//! Names the faults that a lost, stalled or repeated job has met, in a workload that submits jobs
-//! to a job queue. The read that proves it comes much later, and points to no cause.
+//! Adds the likely cause to the report of a job that was lost, stalled or run twice.
+//!
+//! The workload `jobs` submits numbered jobs to a queue (`SUBMIT`), and later asks how often each
+//! has run (`RUNS`). The checker's counterexample is a submission and the wrong answer. That answer
+//! comes long after the harm was done, so the faults around it say nothing. This file looks at the
+//! time in which the job should have run instead.
 
 use std::time::Duration;
 
@@ -18,6 +22,9 @@ const FAULTS_NAMED: usize = 2;
 /// The time by which a job may outlast a later one, since workers run several jobs at once.
 const OVERLAP_NS: u64 = 100_000_000;
 
+/// Appends a sentence such as "While it was under way, n1 was killed at 3.2 s." to the headline,
+/// and puts those faults among the example's steps. Does nothing if the proof is not about a job,
+/// or no fault came early enough.
 pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
     let Proof::Operations(witness) = proof else {
         return;
@@ -28,19 +35,19 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
         return;
     };
 
-    // The job has had its turn once a later job has run.
-    let turn = time_until_turn(scene.history, submit);
+    // Name the first faults while the job was under way, or else the last one before it.
+    let under_way = time_under_way(scene.history, submit);
     let faults = TimedFault::all_of_history(scene.history);
-    let earlier = faults.iter().filter(|it| it.time.start <= turn.end);
+    let earlier = faults.iter().filter(|it| it.time.start <= under_way.end);
     let mut named = Vec::from_iter(
         earlier
             .clone()
-            .filter(|it| it.time.end >= turn.start)
+            .filter(|it| it.time.end >= under_way.start)
             .take(FAULTS_NAMED),
     );
-    let mut lead = "While it was under way";
+    let mut opening = "While it was under way";
     if named.is_empty() {
-        lead = "Before it was submitted";
+        opening = "Before it was submitted";
         named.extend(earlier.max_by_key(|it| it.time.end));
     }
     let (Some(first), Some(last)) = (named.first(), named.last()) else {
@@ -48,25 +55,28 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>, proof: Proof<'_>) {
     };
 
     diagnosis.headline.text += &format!(
-        " {lead}, {}.",
+        " {opening}, {}.",
         joined(named.iter().map(|it| describe(it)), ", and ")
     );
-    let until = turn.end.min(last.time.end).max(turn.start);
-    // The trail is the time in which the report looks for the cause.
-    let trail = Trail::before(
-        Duration::from_nanos(turn.start.min(first.time.end))..Duration::from_nanos(until),
-    );
+
+    // The trail is the time in which the report looks for the cause. It runs from the submission to
+    // the end of the named faults, but no longer than the job was under way. For an earlier fault,
+    // it runs from that fault's end to the submission.
+    let from = under_way.start.min(first.time.end);
+    let until = under_way.end.min(last.time.end).max(under_way.start);
+    let trail = Trail::before(Duration::from_nanos(from)..Duration::from_nanos(until));
 
     let example = &mut diagnosis.anomalies.examples[0];
     example.says.clone_from(&diagnosis.headline.text);
-    // The steps now include faults, which the checker's drawing lacks.
+    // Show these steps even if the checker prints its own counterexample, which lacks the faults.
     diagnosis.anomalies.are_steps_drawn = false;
     example.steps = timeline::steps(scene, &operations, Some(&trail));
     diagnosis.trail = Some(trail);
 }
 
-/// Returns the span from the submission of a job until a later job is seen to have run.
-fn time_until_turn(history: &History, submit: &Operation) -> Span {
+/// Returns the span from the submission of a job until a later job is seen to have run. By then,
+/// this one should have run too.
+fn time_under_way(history: &History, submit: &Operation) -> Span {
     let operations = history.operations().unwrap_or_default();
     let overtaking = operations.iter().find(|read| {
         let has_run = matches!(&read.outcome, Outcome::Ok(answer) if count_runs(answer) > Some(0));

@@ -1,5 +1,17 @@
-//! Sorts the wrong reads of registers into kinds of anomaly. `docs/reference/verdicts.md` defines
-//! them.
+//! Says what went wrong in registers that the checker has found not linearizable, so that the
+//! report can name a lost write or a stale read. `docs/reference/verdicts.md` lists the kinds of
+//! anomaly. `find` takes these steps:
+//!
+//! 1. `sort_reads` finds each read that is wrong in any order. A value that nobody wrote, that only
+//!    a failed write had, or that was written only later is a `Finding` at once.
+//! 2. The other wrong reads returned an old value. They are grouped by the write that they lack,
+//!    into a `Miss`.
+//! 3. `find_divergence` compares the last reads of different nodes.
+//! 4. Each miss is classified, in the light of the store's `Habits` on all keys. For example, a
+//!    store whose replicas lag on one key may also lag on another, and need not have lost the write
+//!    there.
+//!
+//! A successful cas counts as a `Read` of the value that it expected.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +28,7 @@ pub struct Finding<'a> {
     /// The wrong read.
     pub read: Read<'a>,
     pub cause: Cause<'a>,
-    /// All operations that a reader needs to see.
+    /// The operations that the report must show to prove the anomaly.
     pub evidence: Vec<&'a Operation>,
     /// True if the value of the read has at most one possible source, which makes a clearer
     /// example.
@@ -69,15 +81,15 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
     for register in &registers {
         let mut of_key = sort_reads(register, &mut findings);
         if let Some(divergence) = find_divergence(scene, register) {
-            // The divergence already covers reads that miss the last write, unless that write is
-            // gone everywhere.
+            // One of the diverged nodes lacks the last write. Do not report that a second time, as
+            // a stale read. But if all nodes lack it, the write may be lost, which is a worse
+            // anomaly.
             of_key.retain(|miss| !miss.is_of_last_write() || miss.is_gone_in_the_end(scene));
             findings.push(divergence);
         }
         misses.extend(of_key);
     }
 
-    // The ways in which the store misbehaves on any key may also explain the misses on others.
     let habits = Habits::of(scene, &misses, &findings);
     for miss in &misses {
         findings.extend(miss.classify(scene, &habits));
@@ -85,7 +97,8 @@ pub fn find<'a>(scene: &'a Scene<'_>, keys: &BTreeSet<Option<&Value>>) -> Vec<Fi
     findings
 }
 
-/// Returns the acknowledged writes that every node lacks in the end, whatever the cause.
+/// Returns a finding for each acknowledged write that every node lacks in the end. This replaces
+/// `find` under a weaker consistency model, which allows stale reads.
 pub fn find_lasting_lacks<'a>(
     scene: &'a Scene<'_>,
     keys: &BTreeSet<Option<&Value>>,
@@ -107,12 +120,15 @@ fn sort_reads<'r, 'a>(
     register: &'r Register<'a>,
     findings: &mut Vec<Finding<'a>>,
 ) -> Vec<Miss<'r, 'a>> {
+    // The stale reads, by the position of the write that they missed.
     let mut stale: BTreeMap<usize, Vec<Read<'a>>> = BTreeMap::new();
+    // The other reads, by the invocation of the write that they returned. They show that a missed
+    // write still existed.
     let mut sightings: BTreeMap<u64, Vec<Read<'a>>> = BTreeMap::new();
     for &read in &register.reads {
         let mut add = |anomaly, cause, write: Option<&'a Operation>| {
             let mut suspects = Vec::new();
-            // A successful cas counts as a `Read` of the value that it expected.
+            // `is_read` is false for a cas.
             if !is_read(read.operation) && anomaly == Anomaly::FailedWrite {
                 suspects = vec![Suspect::IgnoredCondition, Suspect::FailedWrite];
             }
@@ -179,13 +195,15 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
         // Keep the reads that came long enough after the last write, and after any fault.
         scene.has_rested(read.operation, written) && !scene.may_be_under_fault(read.operation)
     });
-    let newest = *last_reads.last()?;
-    let other = *last_reads.iter().rfind(|it| it.value != newest.value)?;
+    let later = *last_reads.last()?;
+    let earlier = *last_reads.iter().rfind(|it| it.value != later.value)?;
 
-    // A write of unknown outcome may have taken effect between the two.
-    let began = other.operation.invoked;
+    // The two nodes need not differ if the value changed between their reads. One way is a write of
+    // unknown outcome, which may take effect at any time. So both values must be known to have been
+    // written before the earlier read.
+    let began = earlier.operation.invoked;
     let sources = Vec::from_iter(
-        [other, newest]
+        [earlier, later]
             .iter()
             .filter_map(|it| register.source_of(it)),
     );
@@ -193,31 +211,34 @@ fn find_divergence<'a>(scene: &Scene<'_>, register: &Register<'a>) -> Option<Fin
         return None;
     }
 
-    // A loss or a repeated write may also have come between the two, if the first read was right
-    // and the old value only came after it.
-    let was_wrong_before = register.reads.iter().any(|it| {
-        it.value == newest.value
+    // The other way is that the whole store went back to an old value, by a loss or a repeated
+    // write:
+    //
+    //     write 2      ok
+    //     read at n1   2    `earlier`, right
+    //     read at n2   1    `later`, wrong; perhaps n1 would return 1 by now too
+    //
+    // That is ruled out if 1 had been read between the write and `earlier`, or if the last reads
+    // are known to show the final state.
+    let was_old_value_read_before = register.reads.iter().any(|it| {
+        it.value == later.value
             && it.operation.invoked > end_of(last_write.operation)
             && end_of(it.operation) < began
     });
-    // So report no divergence if `other` was right, `newest` is wrong, its value had not been read
-    // before, and the store may still have been changing.
-    if register.refute(&other).is_none()
-        && !was_wrong_before
-        && !scene.ends_at_rest
-        && register.refute(&newest).is_some()
-    {
+    let may_have_changed_between = !was_old_value_read_before && !scene.ends_at_rest;
+    let has_gone_back = register.refute(&earlier).is_none() && register.refute(&later).is_some();
+    if has_gone_back && may_have_changed_between {
         return None;
     }
 
-    let mut evidence = vec![last_write.operation, other.operation, newest.operation];
+    let mut evidence = vec![last_write.operation, earlier.operation, later.operation];
     evidence.extend(sources.iter().flat_map(|it| proof_of(it, began)));
     Some(Finding {
         anomaly: Anomaly::DivergedReplicas,
-        read: newest,
-        cause: Cause::OtherReplica(other),
+        read: later,
+        cause: Cause::OtherReplica(earlier),
         evidence,
-        is_plain: register.has_one_source(&newest) && register.has_one_source(&other),
+        is_plain: register.has_one_source(&later) && register.has_one_source(&earlier),
         suspects: Vec::new(),
     })
 }
@@ -232,7 +253,8 @@ pub fn last_by_node<'a>(scene: &Scene<'_>, reads: &[Read<'a>]) -> Vec<Read<'a>> 
     last
 }
 
-/// Returns the operations which show that a write took effect before this event.
+/// Returns the operations which show that a write took effect before this event. If it was not
+/// acknowledged by then, they include the read that first returned it (`shown_by`).
 pub fn proof_of<'a>(write: &Write<'a>, event: u64) -> Vec<&'a Operation> {
     let mut proof = vec![write.operation];
     if !write.is_acknowledged() || end_of(write.operation) > event {

@@ -29,15 +29,15 @@ struct WrongAppend<'a> {
     key: &'a Value,
     element: &'a Value,
     append: &'a Operation,
-    /// The first read from which on the element is missing or doubled.
+    /// The first read that has the element twice, or the first of the final reads in a row that
+    /// lack it.
     read: &'a Operation,
 }
 
-/// Adds examples of lost and doubled appends. They replace the *headline*, the sentence about the
-/// worst anomaly, if that says no more than they do. The *trail*, the time in which its cause is
-/// looked for, is replaced with it. `scene` is the indexed history.
+/// Adds examples of lost and doubled appends to a diagnosis. `scene` is the indexed history.
 pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
     let mut lists = collect(scene);
+    // An excerpt of a long history has all operations of only some keys.
     lists.retain(|key, _| scene.examines_key(key));
     let lost = Vec::from_iter(
         lists
@@ -59,10 +59,14 @@ pub fn add_to(diagnosis: &mut Diagnosis, scene: &Scene<'_>) {
         return;
     };
 
-    if matches!(
+    // The headline is the sentence about the worst anomaly. These three say no more than the
+    // examples do, so the examples take their place. The trail, the time in which the cause is
+    // looked for, must match the new headline.
+    let is_headline_vague = matches!(
         diagnosis.headline.kind,
         FailureKind::Anomaly(Anomaly::NoOrder(_) | Anomaly::DirtyWrite | Anomaly::DuplicateElement)
-    ) {
+    );
+    if is_headline_vague {
         diagnosis.headline = worst.kind.clone().because(&worst.says);
         diagnosis.trail = trails.into_iter().next();
         diagnosis.anomalies.examples.clear();
@@ -95,8 +99,12 @@ fn collect<'a>(scene: &'a Scene<'_>) -> BTreeMap<&'a Value, List<'a>> {
 }
 
 impl<'a> List<'a> {
-    /// Finds an acknowledged element that no later read has, although the last read is not just an
-    /// old copy.
+    /// Finds an acknowledged element that the last read lacks. That is a loss only if the read is
+    /// not just stale. There are two ways to know that:
+    ///
+    /// 1. The read has an element that was appended after the missing one was acknowledged.
+    /// 2. Only one node serves, and it has had time to catch up. The read came after all writes,
+    ///    outside any fault, and more than `CATCH_UP_TIME` after the append.
     fn find_lost(&self, scene: &Scene<'_>, key: &'a Value) -> Option<WrongAppend<'a>> {
         let &(last_read, elements) = self.reads.last()?;
         // If an earlier read extends the last one, the last may just be stale.
@@ -119,19 +127,18 @@ impl<'a> List<'a> {
             .max();
 
         let read_time = scene.time_of(last_read);
-        let is_final = read_time.start > scene.last_write
+        let is_store_quiet = read_time.start > scene.last_write
             && scene.faults_during(read_time.clone()).next().is_none();
-        // The last read must be known to be current. It is if it has an element that was appended
-        // later. It also is if it came `CATCH_UP_TIME` after the append, and no other server could
-        // be ahead.
         let (element, appends) = self.appends.iter().find(|(element, appends)| {
             let append = appends[0];
-            let has_rested = is_final
-                && scene.time_of(append).end + (CATCH_UP_TIME.as_nanos() as u64) < read_time.start;
-            matches!(append.outcome, Outcome::Ok(_))
+            let has_later_element = newest > Some(end_of(append));
+            let has_caught_up = is_store_quiet
+                && scene.time_of(append).end + (CATCH_UP_TIME.as_nanos() as u64) < read_time.start
+                && scene.servers.len() == 1;
+            let is_missing = matches!(append.outcome, Outcome::Ok(_))
                 && !present.contains(*element)
-                && end_of(append) < last_read.invoked
-                && (has_rested && scene.servers.len() == 1 || newest > Some(end_of(append)))
+                && end_of(append) < last_read.invoked;
+            is_missing && (has_later_element || has_caught_up)
         })?;
 
         let append = appends[0];
@@ -148,6 +155,7 @@ impl<'a> List<'a> {
         })
     }
 
+    /// Finds an element that was appended once, but that the last read has twice.
     fn find_doubled(&self, key: &'a Value) -> Option<WrongAppend<'a>> {
         let mut seen = BTreeSet::new();
         let mut repeated = self.reads.last()?.1.iter().filter(|it| !seen.insert(*it));

@@ -1,152 +1,180 @@
-//! Decides why reads of a register lack a write. A cause is named only if the history excludes the
-//! others. A *miss* is a write with the reads that lack it, and a *sighting* is a read that
-//! returned it.
+//! Explains why reads of a register returned an old value. The checker has already found the
+//! history invalid. The report should also name the anomaly, such as a stale read or a lost write,
+//! but only if the history leaves no other likely cause.
+//!
+//! ```text
+//! write 1        ok    1 is the *old value*
+//! write 2        ok    the *missed write*
+//! read at n2  -> 1     this read *misses* the write
+//! read at n1  -> 2     a *sighting* of the write; it follows a miss, so the write has *come back*
+//! ```
+//!
+//! Here n2 was only behind. Without the last read, the write might also have been lost. A
+//! successful cas counts as a read of the value that it expected; a *plain read* is any other read.
+//!
+//! The caller groups the reads by the write that they miss, and makes a `Miss` of each group.
+//! `Habits::of` sums up how the store misbehaves on all keys. `Miss::classify` then names the
+//! anomalies of each `Miss`. There are five possible causes, and it names one only if the history
+//! excludes the others:
 //!
 //! | cause | is excluded if |
 //! |---|---|
-//! | a replica is behind | every node lacks the write, or the leader does, or a cas has built on the old value |
+//! | lag: a replica is behind | every node lacks the write, or the leader does, or a cas succeeded on the old value |
 //! | a cas ignores its condition | plain reads miss writes too |
-//! | an old write was applied again | no request to write the old value was open any more |
-//! | a failed write took effect | no write of the old value failed in the meantime |
-//! | the write was lost | a later read returns it |
+//! | repetition: a retry wrote the old value again | every write of the old value was acknowledged before the missed write began |
+//! | a failed write took effect | no write of the old value has failed since the missed write began |
+//! | loss of the write | a later read returns it |
 //!
-//! A write counts as lost only if the old value has no other source: no write of that value was
-//! pending, or failed, since the missing write began. One of these must also rule out a replica that
-//! is behind:
+//! Lag can never be excluded with certainty, because a replica may be any amount behind. So two of
+//! the three rules for a loss are heuristics; see `find_loss`. They decide only the name in the
+//! report, and never the verdict.
 //!
-//! - The last reads lack the write at every node that still serves, at least a second after the write
-//!   and after any fault. If other nodes have stopped serving, one of the readers leads, or has
-//!   acknowledged a write since.
-//! - A cas succeeded on the old value, and plain reads miss writes too.
-//! - No missing write ever reappeared, and after a fault this one was missing at the leader or at all
-//!   nodes.
-//! - No missing write ever reappeared, and two of three signs hold: this write was missing at all
-//!   nodes; a node that had returned it lacked it later; every node missed some write, and at least
-//!   three writes were missed.
+//! Most functions take a `Scene`: the history, indexed to tell the node and the time of an
+//! operation, the node's role then, and the faults. `scene.servers` has each node that has served an
+//! operation, with a flag that is true if it still serves at the end. In a store with *shards*,
+//! each key lives on only some of those nodes.
 
 use std::collections::BTreeSet;
 
 use super::kinds::{Cause, Fate, Finding, Suspect, last_by_node, proof_of};
 use super::register::{Read, Register, Write, end_of};
-use super::scene::{Scene, is_read};
+use super::scene::{Scene, is_read as is_plain_read};
 use crate::anomaly::Anomaly;
 use crate::roles::Role;
 
-/// The number of nodes whose reads an example lists.
+/// The most reads that a finding lists to show which nodes lack a write.
 const READERS_SHOWN: usize = 3;
 
-/// The fewest returning old values from which a store counts as repeating writes. A single loss may
-/// uncover the value of an open request by chance.
+/// The number of misses that must look like repetitions before that cause is named. One is too few:
+/// the loss of a write also brings an old value back, and the write of that value may have been
+/// pending by chance.
 const REPETITIONS_MIN: usize = 3;
 
-/// The fewest missed writes that count as a sign of loss. Fewer may all have been replaced before a
-/// lagging read could return them.
+/// The number of missed writes from which it is a sign of loss that none came back. With fewer,
+/// each may just have been overwritten before a lagging replica could return it.
 const MISSES_MIN: usize = 3;
 
-/// The factor by which a write must be missing longer than any write that came back, since lags
-/// vary.
+/// A write that is missing at the end counts as lost only if it has been missing this many times as
+/// long as the longest lag that was seen. The margin is needed because lags vary.
 const LAG_FACTOR: u64 = 2;
 
-/// The reads that have missed one write.
+/// One missed write, with the reads that missed it and those that saw it.
 pub struct Miss<'r, 'a> {
+    /// All reads and writes of the key.
     pub register: &'r Register<'a>,
     pub write: Write<'a>,
     /// The reads that missed the write, in the order of their invocations. Never empty.
     pub reads: Vec<Read<'a>>,
-    /// The reads that probably returned the write.
+    /// The reads that probably returned the write. Another write may have had the same value.
     pub sightings: Vec<Read<'a>>,
 }
 
-/// The misbehaviours that a store has shown on any key. Each of them may also explain any other
-/// miss.
+/// The ways in which the store has misbehaved on any key. They affect the diagnosis of every miss:
+/// if replicas lag on one key, for example, then lag may also explain a miss on another.
 pub struct Habits {
-    /// True if a missed write has come back.
-    has_stale_reads: bool,
+    /// True if a missed write has come back, which shows that replicas lag.
+    has_shown_lag: bool,
     /// The longest time, in nanoseconds, for which every node lacked a write that came back.
     longest_lag: u64,
     /// True if a plain read, and not only a cas, has missed a write.
-    has_wrong_reads: bool,
+    has_misses_by_plain_reads: bool,
     /// True if a failed write has taken effect.
-    has_effective_failures: bool,
-    /// True if several writes were missed, and each of several nodes has missed one.
+    has_applied_failed_writes: bool,
+    /// True if at least `MISSES_MIN` writes were missed, there are several nodes, and each node has
+    /// missed a write.
     has_misses_everywhere: bool,
-    /// True if several old values came back, and each had an open request.
+    /// True if a repetition can explain every miss, and at least `REPETITIONS_MIN` look like one.
     has_only_repetitions: bool,
 }
 
 impl Habits {
-    /// Collects the habits from all misses, and from the findings about `others`: wrong reads that
-    /// are no misses.
+    /// Collects the habits from the misses of all keys. `others` has the findings about reads that
+    /// are wrong in another way, such as a read of a failed write.
     pub fn of(scene: &Scene<'_>, misses: &[Miss<'_, '_>], others: &[Finding<'_>]) -> Habits {
-        // A write that came back shows a stale read, unless a retry of the old write explains why
-        // it first went missing.
-        let mut survived = misses
+        // A write that came back shows lag, unless a retry of the old write explains why it went
+        // missing.
+        let mut lags = misses
             .iter()
-            .filter(|it| it.survival().is_some() && !it.may_be_repetition(&it.reads[0]));
+            .filter(|miss| miss.has_come_back() && !miss.may_be_repetition(miss.first_read()));
         let repetitions = misses.iter().filter(|it| it.looks_like_repetition(scene));
-        let readers = BTreeSet::from_iter(
+        let nodes_with_misses = BTreeSet::from_iter(
             misses
                 .iter()
-                .flat_map(|it| &it.reads)
-                .filter_map(|it| scene.node_of(it.operation)),
+                .flat_map(|miss| &miss.reads)
+                .filter_map(|read| scene.node_of(read.operation)),
         );
 
         Habits {
             has_misses_everywhere: misses.len() >= MISSES_MIN
-                && readers.len() >= scene.servers.len().max(2),
-            longest_lag: survived
+                && nodes_with_misses.len() >= scene.servers.len().max(2),
+            longest_lag: lags
                 .clone()
-                .map(|it| it.lag_of_all_nodes(scene))
+                .map(|miss| miss.lag_of_all_nodes(scene))
                 .max()
                 .unwrap_or(0),
-            has_stale_reads: survived.next().is_some(),
-            has_wrong_reads: misses
+            has_shown_lag: lags.next().is_some(),
+            has_misses_by_plain_reads: misses
                 .iter()
-                .flat_map(|it| &it.reads)
-                .any(|it| is_read(it.operation)),
-            has_effective_failures: others.iter().any(|it| it.anomaly == Anomaly::FailedWrite),
+                .flat_map(|miss| &miss.reads)
+                .any(|read| is_plain_read(read.operation)),
+            has_applied_failed_writes: others.iter().any(|it| it.anomaly == Anomaly::FailedWrite),
             has_only_repetitions: repetitions.count() >= REPETITIONS_MIN
-                && misses.iter().all(|it| it.may_be_repetition(&it.reads[0])),
+                && misses
+                    .iter()
+                    .all(|miss| miss.may_be_repetition(miss.first_read())),
         }
     }
 }
 
 impl<'a> Miss<'_, 'a> {
     /// Returns the anomalies that this miss proves, at most one of each kind.
+    ///
+    /// 1. If the store repeats writes, and this miss looks like a repetition, report only that.
+    /// 2. Report a lost write if the history proves one.
+    /// 3. Report the reads that a loss does not explain as stale.
+    ///
+    /// Each finding has a `Fate`, which says what became of the missed write. It came back
+    /// (`Survived`), or every node lacks it in its last reads (`GoneInTheEnd`), or it was
+    /// overwritten or the history ended before any read returned it again (`Unseen`).
     pub fn classify(&self, scene: &Scene<'_>, habits: &Habits) -> Vec<Finding<'a>> {
         if habits.has_only_repetitions && self.looks_like_repetition(scene) {
-            // The fate says what became of the missed write. `Unseen` means that no read returned
-            // it again.
-            return vec![self.finding(Anomaly::AppliedTwice, self.reads[0], Fate::Unseen)];
+            return vec![self.finding(Anomaly::AppliedTwice, *self.first_read(), Fate::Unseen)];
         }
 
         let mut findings = Vec::from_iter(self.find_loss(scene, habits));
-        // Choose the reads that count as merely stale. With a loss, only those before the last
-        // sighting do. The split has these in `.0`, and the later ones in `.1`.
-        let (stale, fate) = match self.survival() {
-            _ if findings.is_empty() && self.is_gone_in_the_end(scene) => {
-                (self.split_at_last_sighting().1, Fate::GoneInTheEnd)
+        let is_lost = !findings.is_empty();
+
+        let (stale_reads, fate) = if is_lost {
+            if !self.has_come_back() {
+                return findings;
             }
-            Some(_) if findings.is_empty() => (&self.reads[..], Fate::Survived),
-            Some(_) => (self.split_at_last_sighting().0, Fate::Survived),
-            None if findings.is_empty() => (&self.reads[..], Fate::Unseen),
-            None => return findings,
+            // The write was missed, came back, and was lost only after that. The reads before its
+            // last sighting were merely stale, and from their point of view it survived.
+            (self.reads_before_last_sighting(), Fate::Survived)
+        } else if self.is_gone_in_the_end(scene) {
+            (self.reads_since_last_sighting(), Fate::GoneInTheEnd)
+        } else if self.has_come_back() {
+            (&self.reads[..], Fate::Survived)
+        } else {
+            (&self.reads[..], Fate::Unseen)
         };
 
-        // The role of the reader is a clue only if the write was there to be read.
-        let has_existed =
-            fate == Fate::Survived || habits.has_stale_reads && !self.sightings.is_empty();
-        for &read in stale {
+        // Blame a follower only if the write was there to be read: it came back, or it was seen in
+        // a store whose replicas lag. If the write was lost, the reader's role is no clue.
+        let was_seen_in_lagging_store = habits.has_shown_lag && !self.sightings.is_empty();
+        let may_blame_follower = fate == Fate::Survived || was_seen_in_lagging_store;
+
+        for &read in stale_reads {
             let anomaly = match scene.role_of(read.operation) {
-                _ if !is_read(read.operation) => Anomaly::WrongCas,
+                _ if !is_plain_read(read.operation) => Anomaly::WrongCas,
                 Some(Role::DeposedLeader) => Anomaly::StaleReadAtDeposedLeader,
-                Some(Role::Follower) if has_existed => Anomaly::StaleReadAtFollower,
+                Some(Role::Follower) if may_blame_follower => Anomaly::StaleReadAtFollower,
                 _ => Anomaly::StaleRead,
             };
             if findings.iter().all(|known| known.anomaly != anomaly) {
-                let is_vague = matches!(anomaly, Anomaly::StaleRead | Anomaly::WrongCas);
+                let names_no_cause = matches!(anomaly, Anomaly::StaleRead | Anomaly::WrongCas);
                 let mut finding = self.finding(anomaly, read, fate);
-                if is_vague && fate != Fate::Survived {
+                if names_no_cause && fate != Fate::Survived {
                     finding.suspects = self.list_suspects(&read, habits);
                 }
                 findings.push(finding);
@@ -155,17 +183,25 @@ impl<'a> Miss<'_, 'a> {
         findings
     }
 
-    /// Returns a finding if the key ends with another value in place of this write, at every node.
+    /// Returns a finding if the write was acknowledged, but every node lacks it in the end. The
+    /// anomaly is a lost write, or only a stale read if the old value may have been written again.
+    ///
+    /// This replaces `classify` under a weaker consistency model. Such a model allows stale reads,
+    /// so only the final state of the key matters.
     pub fn find_lasting_lack(&self, scene: &Scene<'_>, habits: &Habits) -> Option<Finding<'a>> {
         if !self.write.is_acknowledged() || !self.is_gone_in_the_end(scene) {
             return None;
         }
 
-        let reads = self.split_at_last_sighting().1;
+        let reads = self.reads_since_last_sighting();
         let last = reads.last()?;
-        let first = *reads.iter().find(|it| it.value == last.value)?;
-        let mut finding = self.finding(Anomaly::LostWrite, first, Fate::GoneInTheEnd);
-        if !self.has_no_other_source(last, habits) {
+        let first_with_final_value = *reads.iter().find(|it| it.value == last.value)?;
+        let mut finding = self.finding(
+            Anomaly::LostWrite,
+            first_with_final_value,
+            Fate::GoneInTheEnd,
+        );
+        if !self.can_only_be_loss_or_lag(last, habits) {
             finding.anomaly = Anomaly::StaleRead;
             finding.suspects = self.list_suspects(last, habits);
         }
@@ -175,8 +211,9 @@ impl<'a> Miss<'_, 'a> {
         Some(finding)
     }
 
+    /// Lists the possible causes of a read's old value, for a finding that proves none of them.
     fn list_suspects(&self, read: &Read<'_>, habits: &Habits) -> Vec<Suspect> {
-        let first = if is_read(read.operation) {
+        let first = if is_plain_read(read.operation) {
             Suspect::Lag
         } else {
             Suspect::IgnoredCondition
@@ -191,187 +228,240 @@ impl<'a> Miss<'_, 'a> {
         suspects
     }
 
-    /// Returns a finding if the history proves that the write was lost, by the rules in the
-    /// module's header.
+    /// Returns a finding if the write was lost.
+    ///
+    /// That takes a read since the last sighting which neither a repetition nor a failed write can
+    /// explain. One of these rules must also exclude lag. Each example follows `write 1` and `write
+    /// 2`.
+    ///
+    /// 1. Every node lacks the write in the end: much later, n1, n2 and n3 all read 1. A replica
+    ///    that lags would have caught up by then. "Much later" is a heuristic; see `is_beyond_lag`.
+    /// 2. A cas succeeded on the old value: `cas 1 to 3` is acknowledged. A cas is decided where
+    ///    writes are, and not on a copy that lags.
+    /// 3. No missed write has ever come back in this store, and there are other signs: n1 reads 2,
+    ///    and then n1, n2 and n3 all read 1, until a `write 3`. This is a heuristic; see
+    ///    `has_signs_of_loss`.
     fn find_loss(&self, scene: &Scene<'_>, habits: &Habits) -> Option<Finding<'a>> {
-        let reads = self.split_at_last_sighting().1;
+        let reads = self.reads_since_last_sighting();
         let last_reads = last_by_node(scene, reads);
         let mut unexplained = reads
             .iter()
-            .filter(|read| self.has_no_other_source(read, habits));
+            .filter(|read| self.can_only_be_loss_or_lag(read, habits));
 
-        // An earlier read at another node may have been merely stale.
-        let shows_loss = |read: &&Read<'a>| !habits.has_stale_reads || is_at_leader(scene, read);
-        // If every read may have been stale, the last is the least likely to be.
-        let first = *unexplained
+        // Choose the read that the report shows: the first that lag does not explain. In a store
+        // that lags, that has to be a read at the leader. If there is none, take the last read,
+        // which is the least likely to be merely stale.
+        let shows_loss = |read: &&Read<'a>| !habits.has_shown_lag || is_at_leader(scene, read);
+        let example = *unexplained
             .clone()
             .find(shows_loss)
             .or(unexplained.clone().next_back())?;
+        let loss_with_evidence = |fate: Fate, evidence: &[Read<'a>]| {
+            let mut finding = self.finding(Anomaly::LostWrite, example, fate);
+            let shown = evidence.iter().take(READERS_SHOWN);
+            finding.evidence.extend(shown.map(|it| it.operation));
+            finding
+        };
 
-        let (fate, witnesses) =
-            if self.is_gone_in_the_end(scene) && self.is_beyond_lag(scene, &last_reads, habits) {
-                (
-                    Fate::GoneInTheEnd,
-                    [&last_reads, &reads[reads.len() - 1..]].concat(),
-                )
-            } else if !habits.has_wrong_reads {
-                return None;
-            } else if let Some(&cas) = unexplained.find(|it| !is_read(it.operation)) {
-                return Some(self.finding(Anomaly::LostWrite, cas, Fate::Unseen));
-            } else if self.is_gone_until_replaced(scene, &last_reads, habits) {
-                (Fate::Unseen, last_reads)
-            } else {
-                return None;
-            };
+        // Rule 1.
+        if self.is_gone_in_the_end(scene) && self.is_beyond_lag(scene, &last_reads, habits) {
+            let evidence = [&last_reads[..], &reads[reads.len() - 1..]].concat();
+            return Some(loss_with_evidence(Fate::GoneInTheEnd, &evidence));
+        }
 
-        let mut finding = self.finding(Anomaly::LostWrite, first, fate);
-        let shown = witnesses.iter().take(READERS_SHOWN);
-        finding.evidence.extend(shown.map(|it| it.operation));
-        Some(finding)
+        // If only cas operations miss writes, the store may just ignore their conditions. Rules 2
+        // and 3 then prove nothing.
+        if !habits.has_misses_by_plain_reads {
+            return None;
+        }
+
+        // Rule 2.
+        if let Some(&cas) = unexplained.find(|it| !is_plain_read(it.operation)) {
+            return Some(self.finding(Anomaly::LostWrite, cas, Fate::Unseen));
+        }
+
+        // Rule 3.
+        if !habits.has_shown_lag && self.has_signs_of_loss(scene, &last_reads, habits) {
+            return Some(loss_with_evidence(Fate::Unseen, &last_reads));
+        }
+        None
     }
 
-    /// Returns whether a read came after the write's acknowledgement, and nothing since can have
-    /// written the read's value.
-    fn has_no_other_source(&self, read: &Read<'_>, habits: &Habits) -> bool {
+    /// Returns whether a read began after the write's acknowledgement, and neither a repetition nor
+    /// a failed write can have brought the old value back.
+    fn can_only_be_loss_or_lag(&self, read: &Read<'_>, habits: &Habits) -> bool {
         self.write.is_acknowledged()
             && end_of(self.write.operation) < read.operation.invoked
             && !self.may_be_repetition(read)
             && !self.may_be_failed_write(read, habits)
     }
 
+    /// Returns whether the missed write is the last acknowledged write of its key.
     pub fn is_of_last_write(&self) -> bool {
         let last = self.register.writes.iter().rfind(|it| it.is_acknowledged());
         last.is_some_and(|it| it.operation.invoked == self.write.operation.invoked)
     }
 
-    /// Returns whether the last reads lack the write at every node that still serves. False if the
-    /// history names no nodes, since all reads may then have gone to one that is behind.
+    /// Returns whether this is the key's last write, and every node that still serves lacks it in
+    /// the end, after it has had the time to catch up.
     pub fn is_gone_in_the_end(&self, scene: &Scene<'_>) -> bool {
-        let reads = self.split_at_last_sighting().1;
+        let reads = self.reads_since_last_sighting();
         let invocation_of_last = |reads: &[Read<'_>]| reads.last().map(|it| it.operation.invoked);
-        if invocation_of_last(reads) != invocation_of_last(&self.register.reads)
-            || !self.is_of_last_write()
-            || scene.node_of(self.write.operation).is_none()
-        {
+        let last_read_of_key_misses =
+            invocation_of_last(reads) == invocation_of_last(&self.register.reads);
+        if !last_read_of_key_misses || !self.is_of_last_write() {
+            return false;
+        }
+        // If the history names no nodes, all reads may have gone to one node that is behind.
+        if scene.node_of(self.write.operation).is_none() {
             return false;
         }
 
+        // `has_rested` holds for a read that began at least a second after the given time, and
+        // after any fault. Its node has had the time to catch up.
         let written = scene.time_of(self.write.operation).end;
-        // Keep the reads that came long enough after the write, and after any fault.
-        let rested = reads
+        let late_reads = reads
             .iter()
             .filter(|it| scene.has_rested(it.operation, written));
-        let nodes = BTreeSet::from_iter(rested.filter_map(|it| scene.node_of(it.operation)));
+        let lacking_nodes =
+            BTreeSet::from_iter(late_reads.filter_map(|it| scene.node_of(it.operation)));
 
-        // With shards, one node is enough: the leaders of other shards never respond for this key.
-        let is_final = reads
+        // With shards, the leaders of other shards never respond for this key. So one node is
+        // enough, if the last read came that long after the last write to any key.
+        let last_read_follows_all_writes = reads
             .last()
             .is_some_and(|it| scene.has_rested(it.operation, scene.last_write));
-        if is_final && nodes.iter().any(|node| scene.has_shards(node)) {
+        if last_read_follows_all_writes && lacking_nodes.iter().any(|node| scene.has_shards(node)) {
             return true;
         }
+
         let mut serving = scene.servers.iter().filter(|(_, serves)| **serves);
-        !nodes.is_empty() && serving.all(|(node, _)| nodes.contains(node))
+        !lacking_nodes.is_empty() && serving.all(|(node, _)| lacking_nodes.contains(node))
     }
 
-    /// Returns whether lag cannot explain one of these reads. The read must come late enough, at a
-    /// node that cannot be behind one that has stopped serving.
+    /// Returns whether lag cannot explain that every node lacks the write in the end. `last_reads`
+    /// has each node's last read that missed the write. One of them must meet two conditions:
+    ///
+    /// - The time from the write to the read is well above the longest lag that was seen.
+    /// - Its node is up to date. Otherwise a node that has stopped serving might have the write,
+    ///   while all the others are behind.
     fn is_beyond_lag(&self, scene: &Scene<'_>, last_reads: &[Read<'a>], habits: &Habits) -> bool {
-        let is_current = |read: &Read<'_>| {
+        // `has_taken_over` holds if no node has stopped serving, or if this node has acknowledged a
+        // write since they stopped.
+        let is_up_to_date = |read: &Read<'_>| {
             let node = scene.node_of(read.operation).unwrap_or_default();
             is_at_leader(scene, read) || scene.has_shards(node) || scene.has_taken_over(node)
         };
+        let is_late =
+            |read: &Read<'_>| self.time_since_write(scene, read) > LAG_FACTOR * habits.longest_lag;
+
         // With `ends_at_rest`, the caller knows that the last reads show the final state.
         scene.ends_at_rest
-            || last_reads.iter().any(|read| {
-                is_current(read) && self.age_at(scene, read) > LAG_FACTOR * habits.longest_lag
-            })
+            || last_reads
+                .iter()
+                .any(|read| is_up_to_date(read) && is_late(read))
     }
 
-    /// Returns whether a write was lost before it was replaced: either two signs rule out lag, or
-    /// the leader or all nodes lacked it after a fault.
-    fn is_gone_until_replaced(
+    /// Returns whether a write was probably lost, going only by the reads that missed it.
+    /// `last_reads` has each node's last such read. Either of these is enough:
+    ///
+    /// - Two of the three signs below hold, and the write was overwritten later. The last write of
+    ///   a key does not qualify, because the final reads are better evidence for it, and rule 1 has
+    ///   used them.
+    /// - The leader or all nodes lacked the write, and a fault was in place between the write and
+    ///   the first read that missed it. A crash or a failover is the usual occasion for a loss.
+    fn has_signs_of_loss(
         &self,
         scene: &Scene<'_>,
         last_reads: &[Read<'a>],
         habits: &Habits,
     ) -> bool {
-        if habits.has_stale_reads {
-            return false;
-        }
-
-        let is_everywhere = !last_reads.is_empty()
-            && last_reads.len() == scene.servers.len()
-            && scene.node_of(self.write.operation).is_some();
-        let has_gone_back = last_reads.iter().any(|it| self.has_gone_back(scene, it));
+        let history_names_nodes = scene.node_of(self.write.operation).is_some();
+        let all_nodes_missed_it = history_names_nodes
+            && !last_reads.is_empty()
+            && last_reads.len() == scene.servers.len();
+        let a_node_forgot_it = last_reads
+            .iter()
+            .any(|it| self.node_saw_write_before(scene, it));
 
         // Each of these signs is unlikely for replicas that only lag, and two of them rule lag out.
         let signs = [
-            is_everywhere && last_reads.len() > 1,
-            has_gone_back,
+            all_nodes_missed_it && last_reads.len() > 1,
+            a_node_forgot_it,
             habits.has_misses_everywhere,
         ];
-        // These signs apply only to a write that was replaced later.
-        if signs.iter().filter(|it| **it).count() > 1 && !self.is_of_last_write() {
+        let sign_count = signs.iter().filter(|holds| **holds).count();
+        if sign_count >= 2 && !self.is_of_last_write() {
             return true;
         }
 
         let written = scene.time_of(self.write.operation).start;
-        let missed = scene.time_of(self.reads[0].operation).start;
-        (is_everywhere || last_reads.iter().any(|read| is_at_leader(scene, read)))
-            && scene.faults_during(written..missed).next().is_some()
+        let missed = scene.time_of(self.first_read().operation).start;
+        let leader_or_all_missed_it =
+            all_nodes_missed_it || last_reads.iter().any(|read| is_at_leader(scene, read));
+        leader_or_all_missed_it && scene.faults_during(written..missed).next().is_some()
     }
 
-    /// Returns the time for which every node lacked the write before it came back.
+    /// Returns the nanoseconds for which every node lacked the write before it came back, or 0 if
+    /// some node did not miss it.
     fn lag_of_all_nodes(&self, scene: &Scene<'_>) -> u64 {
-        let last_reads = last_by_node(scene, self.split_at_last_sighting().0);
+        // Take each node's last miss. Until the earliest of these, all nodes lacked the write.
+        let last_reads = last_by_node(scene, self.reads_before_last_sighting());
         match last_reads.first() {
-            Some(read) if last_reads.len() == scene.servers.len() => self.age_at(scene, read),
+            Some(read) if last_reads.len() == scene.servers.len() => {
+                self.time_since_write(scene, read)
+            }
             _ => 0,
         }
     }
 
     /// Returns the nanoseconds from the end of the write until the start of a read.
-    fn age_at(&self, scene: &Scene<'_>, read: &Read<'_>) -> u64 {
+    fn time_since_write(&self, scene: &Scene<'_>, read: &Read<'_>) -> u64 {
         scene
             .time_of(read.operation)
             .start
             .saturating_sub(scene.time_of(self.write.operation).end)
     }
 
-    /// Returns whether a failed write may be the source of a read's value. Unless failed writes are
-    /// known to take effect, only one that ended after the missed write began counts.
+    /// Returns whether a failed write may be the source of a read's value. If the store is known to
+    /// apply failed writes, any failed write of that value counts. Otherwise it must have ended
+    /// after the missed write began.
     fn may_be_failed_write(&self, read: &Read<'_>, habits: &Habits) -> bool {
         let failed = self.register.failed_source_of(read);
         failed.is_some_and(|it| {
-            habits.has_effective_failures || end_of(it) > self.write.operation.invoked
+            habits.has_applied_failed_writes || end_of(it) > self.write.operation.invoked
         })
     }
 
+    /// Returns whether a write of the read's value was still unacknowledged at some time between
+    /// the start of the missed write and the read. A retry may then have applied it again.
     fn may_be_repetition(&self, read: &Read<'_>) -> bool {
         self.register
             .has_open_request(read, self.write.operation.invoked)
     }
 
-    /// Returns whether the old value came back after its client had still been waiting, at a node
-    /// that was not merely behind: the node leads, or has returned the newer value before.
+    /// Returns whether a repetition is the likely cause of the first miss, and not just a possible
+    /// one. For example, a client's write of 1 takes effect, but the client keeps waiting. Another
+    /// client writes 2. A retry writes 1 again, and from then on even the leader returns 1.
     fn looks_like_repetition(&self, scene: &Scene<'_>) -> bool {
-        let read = &self.reads[0];
-        let request_end = self
+        let read = self.first_read();
+        let old_write_end = self
             .register
             .source_of(read)
             .and_then(|it| it.operation.completed);
-        let was_open = self.register.has_one_source(read)
-            && request_end.is_some_and(|end| end > self.write.effective_by());
+        // The only write of the old value was still pending when the missed write had taken effect.
+        let old_write_was_pending = self.register.has_one_source(read)
+            && old_write_end.is_some_and(|end| end > self.write.effective_by());
+        let cannot_be_lag = || self.node_saw_write_before(scene, read) || is_at_leader(scene, read);
 
-        was_open
-            && is_read(read.operation)
-            && self.survival().is_none()
-            && (self.has_gone_back(scene, read) || is_at_leader(scene, read))
+        old_write_was_pending
+            && is_plain_read(read.operation)
+            && !self.has_come_back()
+            && cannot_be_lag()
     }
 
-    /// Returns whether the node of a read had returned the write before.
-    fn has_gone_back(&self, scene: &Scene<'_>, read: &Read<'_>) -> bool {
+    /// Returns whether the node of a read had returned the write before that read began.
+    fn node_saw_write_before(&self, scene: &Scene<'_>, read: &Read<'_>) -> bool {
         let node = scene.node_of(read.operation);
         let mut earlier = self
             .sightings
@@ -380,49 +470,68 @@ impl<'a> Miss<'_, 'a> {
         node.is_some() && earlier.any(|it| scene.node_of(it.operation) == node)
     }
 
-    /// Returns the first read that returned the write after another had missed it.
-    fn survival(&self) -> Option<&Read<'a>> {
+    /// Returns whether a read returned the write after another read had missed it.
+    fn has_come_back(&self) -> bool {
         self.sightings
             .iter()
-            .find(|it| it.operation.invoked > end_of(self.reads[0].operation))
+            .any(|it| it.operation.invoked > end_of(self.first_read().operation))
     }
 
-    /// Splits the reads that missed the write into those that ended before its last sighting, and
-    /// the rest.
-    fn split_at_last_sighting(&self) -> (&[Read<'a>], &[Read<'a>]) {
-        let seen = self.sightings.last().map_or(0, |it| it.operation.invoked);
+    /// Returns the first read that missed the write.
+    fn first_read(&self) -> &Read<'a> {
+        &self.reads[0]
+    }
+
+    /// Returns the reads that missed the write and ended before its last sighting began. Without a
+    /// sighting, there are none.
+    fn reads_before_last_sighting(&self) -> &[Read<'a>] {
+        let last_sighting = self.sightings.last().map_or(0, |it| it.operation.invoked);
         let before = self
             .reads
             .iter()
-            .take_while(|it| end_of(it.operation) < seen);
-        self.reads.split_at(before.count())
+            .take_while(|it| end_of(it.operation) < last_sighting);
+        &self.reads[..before.count()]
     }
 
+    /// Returns the rest of the reads that missed the write. The write never came back after these.
+    fn reads_since_last_sighting(&self) -> &[Read<'a>] {
+        &self.reads[self.reads_before_last_sighting().len()..]
+    }
+
+    /// Builds a finding about one read, with the operations that the report shows as evidence.
     fn finding(&self, anomaly: Anomaly, read: Read<'a>, mut fate: Fate) -> Finding<'a> {
+        // Show that the missed write took effect before the read began, and that the old value was
+        // written before the missed write began.
         let mut evidence = vec![read.operation];
         evidence.extend(proof_of(&self.write, read.operation.invoked));
-        if let Some(source) = self.register.source_of(&read) {
-            evidence.extend(proof_of(&source, self.write.operation.invoked));
+        if let Some(old_write) = self.register.source_of(&read) {
+            evidence.extend(proof_of(&old_write, self.write.operation.invoked));
         }
 
         // The next sighting shows that the write was kept. Without one, the last sighting shows
         // until when it existed.
-        let next = self
+        let next_sighting = self
             .sightings
             .iter()
             .find(|it| it.operation.invoked > read.operation.invoked);
-        evidence.extend(next.or(self.sightings.last()).map(|it| it.operation));
-        if fate == Fate::Survived && next.is_none() {
+        evidence.extend(
+            next_sighting
+                .or(self.sightings.last())
+                .map(|it| it.operation),
+        );
+        // The write may have come back after an earlier read, but not after this one.
+        if fate == Fate::Survived && next_sighting.is_none() {
             fate = Fate::Unseen;
         }
 
+        // An example is clearer if the old value has a single possible source.
+        let is_clear_example = self.register.has_one_source(&read);
         Finding {
             anomaly,
             read,
             cause: Cause::Missed(self.write, fate),
             evidence,
-            // A plain finding is one whose value has a single possible source.
-            is_plain: self.register.has_one_source(&read),
+            is_plain: is_clear_example,
             suspects: Vec::new(),
         }
     }

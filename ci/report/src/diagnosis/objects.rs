@@ -1,4 +1,11 @@
-//! The anomalies of single objects other than registers: queues, sets, counters and locks.
+//! Names the anomaly in a history of a queue, set, counter or lock that is not linearizable, such
+//! as "two clients hold the lock at once". If none is certain, the report only says that no order
+//! exists.
+//!
+//! The input is the checker's counterexample, a `Witness`. It is about one `key`, and the history
+//! up to the event `prefix.last`. Its `refuted` is the operation that no order explains.
+//! `never_written` is true if that returned a value which nobody had written by then, and
+//! `failed_writer` is a failed operation that would have.
 
 use std::collections::BTreeSet;
 
@@ -37,7 +44,9 @@ fn clip(value: &Value) -> String {
     }
 }
 
-/// Explains a single object without a valid order, if the anomaly is certain.
+/// Explains a single object without a valid order, if the anomaly is certain. Looks first for a
+/// value that was written only later or never, and then for the typical anomaly of each kind of
+/// object.
 pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
     let Scene {
         history,
@@ -45,27 +54,24 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
         operations: ref all,
         ..
     } = *scene;
-    let refuted = witness.refuted.as_ref()?;
-    let begun = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
-    let on_key: Vec<&Operation> = all.iter().filter(begun).collect();
-    let refuted = on_key.iter().find(|it| it.invoked == refuted.invoked)?;
+    let refuted_invocation = witness.refuted.as_ref()?.invoked;
+    let is_in_prefix = |it: &&Operation| it.key == witness.key && it.invoked <= witness.prefix.last;
+    let on_key: Vec<&Operation> = all.iter().filter(is_in_prefix).collect();
+    let refuted = on_key.iter().find(|it| it.invoked == refuted_invocation)?;
     let Outcome::Ok(answer) = &refuted.outcome else {
         return None;
     };
-    let named = |what: &str| match &witness.key {
-        Some(key) => format!("{what} {}", brief(key)),
-        None => format!("the {what}"),
-    };
-    let is_later = |it: &&Operation| {
+    let (f, value) = (&refuted.f, brief(answer));
+
+    // A failed write of the value is an earlier source, so the value is then not from the future.
+    let is_unwritten = witness.never_written && witness.failed_writer.is_none();
+    let writes_it_later = |it: &&Operation| {
         it.key == witness.key
             && it.invoked > witness.prefix.last
             && it.argument == *answer
             && it.outcome != Outcome::Fail
     };
-    let (f, value) = (&refuted.f, brief(answer));
-    // A failed write of the value is an earlier source, so the value is then not from the future.
-    let is_unwritten = witness.never_written && witness.failed_writer.is_none();
-    if is_unwritten && let Some(later) = all.iter().find(is_later) {
+    if is_unwritten && let Some(later) = all.iter().find(writes_it_later) {
         return Some(with_details(
             Anomaly::FutureValue,
             format!(
@@ -74,6 +80,10 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
             ),
         ));
     }
+
+    // For queues and counters, operations are counted. That works only if the object began empty or
+    // at zero.
+    let began_empty = history.header.initial == Value::Null;
     match witness.spec {
         // Registers are classified elsewhere.
         Spec::Register | Spec::CasRegister | Spec::Kv => None,
@@ -85,20 +95,9 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
             ))
         }
         Spec::Queue | Spec::Stack | Spec::Deque | Spec::PriorityQueue
-            if *answer != Value::Null && history.header.initial == Value::Null =>
+            if *answer != Value::Null && began_empty =>
         {
-            let is_taken =
-                |it: &&&Operation| it.outcome == refuted.outcome && !it.f.starts_with("peek");
-            let may_be_put =
-                |it: &&&Operation| it.argument == *answer && !matches!(it.outcome, Outcome::Fail);
-            // An operation that takes a value out has no argument.
-            let taken = on_key
-                .iter()
-                .filter(is_taken)
-                .filter(|it| it.argument == Value::Null);
-            // The value was taken out more often than it can have been put in.
-            let is_twice = taken.count() > on_key.iter().filter(may_be_put).count();
-            is_twice.then(|| {
+            is_taken_too_often(&on_key, refuted, answer).then(|| {
                 with_details(
                     Anomaly::DoubleDelivery,
                     format!("a {f} returned {value}, which had already been taken out"),
@@ -110,21 +109,21 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
                 |it: &&&Operation| it.process == refuted.process && it.invoked < refuted.invoked;
             let before = on_key.iter().rfind(is_before)?;
             is_acquired(before).then(|| {
-                let (process, lock) = (names.label(refuted.process), named("lock"));
+                let (process, lock) = (names.label(refuted.process), name_object(witness, "lock"));
                 with_details(
                     Anomaly::LostLock,
                     format!("{process} held {lock}, and could not release it"),
                 )
             })
         }
-        Spec::Counter if history.header.initial == Value::Null => {
-            explain_count(&on_key, refuted, &named("counter"))
+        Spec::Counter if began_empty => {
+            explain_count(&on_key, refuted, &name_object(witness, "counter"))
         }
         Spec::Mutex | Spec::OwnedMutex | Spec::ReentrantMutex | Spec::FencedLock => {
             let is_owned = witness.spec != Spec::Mutex;
             let holder = lock_holder(&on_key, refuted, witness.prefix.last, is_owned)?;
             let (holder, taker) = (names.label(holder), names.label(refuted.process));
-            let lock = named("lock");
+            let lock = name_object(witness, "lock");
             let sentence =
                 format!("Two clients hold {lock} at once: {holder} had it when {taker} got it.");
             Some(with_sentence(Anomaly::TwoHolders, sentence))
@@ -142,6 +141,26 @@ pub fn explain_order(scene: &Scene<'_>, witness: &Witness) -> Option<Failure> {
         }
         _ => None,
     }
+}
+
+/// Returns a name such as `lock 3`, or `the lock` if the history has no keys.
+fn name_object(witness: &Witness, what: &str) -> String {
+    match &witness.key {
+        Some(key) => format!("{what} {}", brief(key)),
+        None => format!("the {what}"),
+    }
+}
+
+/// Returns whether the value `answer`, which `refuted` returned, was taken out of a queue more
+/// often than it can have been put in.
+fn is_taken_too_often(on_key: &[&Operation], refuted: &Operation, answer: &Value) -> bool {
+    // An operation that takes a value out has no argument.
+    let takes_it = |it: &&&Operation| {
+        it.outcome == refuted.outcome && !it.f.starts_with("peek") && it.argument == Value::Null
+    };
+    let may_put_it =
+        |it: &&&Operation| it.argument == *answer && !matches!(it.outcome, Outcome::Fail);
+    on_key.iter().filter(takes_it).count() > on_key.iter().filter(may_put_it).count()
 }
 
 /// Returns a clause that names the other key to which a response's value was written, if only one
@@ -203,7 +222,8 @@ fn is_acquired(operation: &Operation) -> bool {
 }
 
 /// Returns the process that held a lock while `second` acquired it, and had not begun to release
-/// it. `last` is the index of the event at which the violation is complete.
+/// it. `last` is the index of the event at which the violation is complete. If the lock `is_owned`,
+/// only its holder can release it.
 fn lock_holder(
     on_key: &[&Operation],
     second: &Operation,

@@ -2,7 +2,16 @@
 //! value. `kinds` and `misses` use this to say why a read is wrong.
 //!
 //! This needs no search. A read is stale if every write of its value had taken effect before another
-//! write began, and that one took effect before the read began.
+//! write began, and that one took effect before the read began:
+//!
+//! ```text
+//! write 1   ├──┤                 the read's *source*
+//! write 2         ├──┤           the write that it has missed
+//! read -> 1             ├──┤
+//! ```
+//!
+//! All times here are indexes of events in the history. A write has *taken effect* by its
+//! acknowledgement, or by the end of a read that returned it, whichever is earlier.
 
 use std::collections::BTreeMap;
 
@@ -20,19 +29,20 @@ pub struct Register<'a> {
     pub writes: Vec<Write<'a>>,
     /// The reads, in the order of their invocations. A successful cas is both a read and a write.
     pub reads: Vec<Read<'a>>,
-    /// The failed writes of each value, in the order of their invocations. Each entry has the index
-    /// of one invocation. With it comes the write that ended last among those that had begun by
-    /// then, since that one is the likeliest source of a later read.
+    /// The failed writes of each value, in the order of their invocations. An entry has one write's
+    /// invocation, and the write that ended last among it and the earlier ones. That one is the
+    /// likeliest source of a later read.
     failed_writes: BTreeMap<&'a Value, Vec<(u64, &'a Operation)>>,
-    /// The writes of each value. For any event, gives the last to take effect among those that had
-    /// begun by then.
+
+    // Each of these indexes answers one question for any event:
+    /// Of the writes of a value that had begun by then, which took effect last?
     sources: BTreeMap<&'a Value, RunningMax>,
-    /// Like `sources`, but gives the write whose request stayed open longest. A request is open
-    /// until it is acknowledged, and until then a retry may apply it again.
+    /// Of the same writes, which stayed unacknowledged longest? Until its acknowledgement, a retry
+    /// may apply it again.
     requests: BTreeMap<&'a Value, RunningMax>,
-    /// For any event, gives the last write to begin among those that had taken effect by then.
-    /// `acknowledged` does the same for acknowledged writes.
+    /// Of all writes that had taken effect by then, which began last?
     effective: RunningMax,
+    /// Of all writes that had been acknowledged by then, which began last?
     acknowledged: RunningMax,
 }
 
@@ -53,19 +63,25 @@ pub struct Read<'a> {
 
 /// The reason why a read cannot have returned its value.
 pub enum Misread<'a> {
+    /// No write has this value, except perhaps a failed one after the read.
     Unwritten,
+    /// The only possible source is a write that failed, such as this one.
     Failed(&'a Operation),
+    /// The first write of the value is this one, which began after the read had ended.
     Future(&'a Operation),
     /// The read has missed the write at this position in `writes`. An acknowledged write is
     /// preferred.
     Stale(usize),
 }
 
-/// Events in their order, each with the position of the write that has the highest rank until then.
+/// Finds the write with the highest rank among those before an event. Each entry is an event of
+/// some write, with the position in `writes` of the best write up to that event. The entries are
+/// sorted by event.
 #[derive(Default)]
 struct RunningMax(Vec<(u64, usize)>);
 
 impl RunningMax {
+    /// Takes one entry for each write: its event, and its position.
     fn new(mut entries: Vec<(u64, usize)>, rank: impl Fn(usize) -> u64) -> RunningMax {
         entries.sort_unstable();
         for place in 1..entries.len() {
@@ -81,7 +97,7 @@ impl RunningMax {
         self.0.partition_point(|(at, _)| *at < event)
     }
 
-    fn before(&self, event: u64) -> Option<usize> {
+    fn best_before(&self, event: u64) -> Option<usize> {
         Some(self.0[self.count_before(event).checked_sub(1)?].1)
     }
 }
@@ -92,6 +108,7 @@ pub fn end_of(operation: &Operation) -> u64 {
 }
 
 impl Write<'_> {
+    /// Returns the event by which the write has certainly taken effect, or `NEVER`.
     pub fn effective_by(&self) -> u64 {
         self.shown_by.map_or(NEVER, end_of)
     }
@@ -243,7 +260,9 @@ impl<'a> Register<'a> {
     }
 
     fn source_position(&self, read: &Read<'_>) -> Option<usize> {
-        self.sources.get(read.value)?.before(end_of(read.operation))
+        self.sources
+            .get(read.value)?
+            .best_before(end_of(read.operation))
     }
 
     /// Returns the latest write that a read can have returned.
@@ -255,7 +274,7 @@ impl<'a> Register<'a> {
     /// and the read.
     pub fn has_open_request(&self, read: &Read<'_>, event: u64) -> bool {
         let of_value = self.requests.get(read.value);
-        let last = of_value.and_then(|it| it.before(end_of(read.operation)));
+        let last = of_value.and_then(|it| it.best_before(end_of(read.operation)));
         last.is_some_and(|position| self.writes[position].open_until() > event)
     }
 
@@ -274,11 +293,15 @@ impl<'a> Register<'a> {
             return Some(self.explain_missing_source(read));
         }
 
+        // The rule from the top of this file. Of the writes that took effect before the read began,
+        // take the one that began last. The read has missed it if even its latest source had taken
+        // effect before that. Without a source, the read returned the initial value, and any write
+        // is newer.
         let is_newer = |position: &usize| {
             source.is_none_or(|it| it.effective_by() < self.writes[*position].operation.invoked)
         };
         let latest =
-            [&self.acknowledged, &self.effective].map(|it| it.before(read.operation.invoked));
+            [&self.acknowledged, &self.effective].map(|it| it.best_before(read.operation.invoked));
         latest
             .into_iter()
             .flatten()

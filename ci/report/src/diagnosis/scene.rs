@@ -1,4 +1,8 @@
-//! A history with its operations, its faults and the roles of its nodes.
+//! A `Scene` is an invalid history, indexed for the report that explains it. It tells which node
+//! served an operation, that node's role, and which faults were in place.
+//!
+//! Two kinds of `u64` occur here. An operation's `invoked` and `completed` are indexes of events.
+//! Times, and every `Span`, are in nanoseconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,13 +29,14 @@ pub struct Scene<'a> {
     pub faults: Vec<TimedFault>,
     /// For each fault, the latest end of any fault up to it. This allows a binary search by time.
     healed_by: Vec<u64>,
-    /// The nodes that have served an operation, each with `false` if it has refused reads since.
+    /// The nodes that have served an operation, each with `true` if it still serves at the end. A
+    /// node stops serving when it refuses a read, or redirects a client.
     pub servers: BTreeMap<&'a str, bool>,
-    /// For each serving node, the invocation of its last success, and that of its last acknowledged
-    /// write.
-    last_successes: BTreeMap<&'a str, u64>,
-    last_writes: BTreeMap<&'a str, u64>,
-    /// The time at which the last operation other than a read ended.
+    /// For each of these nodes, the index of the event that invoked its last success, and the same
+    /// for its last acknowledged write.
+    last_success_events: BTreeMap<&'a str, u64>,
+    last_write_events: BTreeMap<&'a str, u64>,
+    /// The time, in nanoseconds, at which the last operation other than a read ended.
     pub last_write: u64,
     /// True if the last reads show the final state, however soon they came after a write or a
     /// fault.
@@ -39,6 +44,8 @@ pub struct Scene<'a> {
     /// The part that may be examined, if the history is an excerpt. Its *background* operations are
     /// only context, and are never reported as wrong.
     pub scope: Option<&'a Scope>,
+    /// The meaning of a read of nil: the initial value, or an unknown one. Some histories record a
+    /// read without a result as nil.
     nil: Nil,
     roles: Roles<'a>,
 }
@@ -69,8 +76,8 @@ impl<'a> Scene<'a> {
             ends_at_rest: context.ends_at_rest,
             scope: context.scope,
             servers: BTreeMap::new(),
-            last_successes: BTreeMap::new(),
-            last_writes: BTreeMap::new(),
+            last_success_events: BTreeMap::new(),
+            last_write_events: BTreeMap::new(),
             last_write: 0,
             nil: context.nil.unwrap_or(history.header.nil),
             roles: context.roles,
@@ -78,7 +85,7 @@ impl<'a> Scene<'a> {
 
         let operations = history.operations().unwrap_or_default();
         for operation in &operations {
-            scene.count(operation);
+            scene.add_to_indexes(operation);
         }
         Scene {
             operations,
@@ -86,7 +93,7 @@ impl<'a> Scene<'a> {
         }
     }
 
-    fn count(&mut self, operation: &Operation) {
+    fn add_to_indexes(&mut self, operation: &Operation) {
         if !is_read(operation) {
             self.last_write = self.last_write.max(self.time_of(operation).end);
         }
@@ -106,9 +113,9 @@ impl<'a> Scene<'a> {
                     .and_modify(|serves| *serves = false);
             }
             self.servers.insert(node, true);
-            self.last_successes.insert(node, operation.invoked);
+            self.last_success_events.insert(node, operation.invoked);
             if !is_read(operation) {
-                self.last_writes.insert(node, operation.invoked);
+                self.last_write_events.insert(node, operation.invoked);
             }
         } else if operation.outcome == Outcome::Fail && is_read(operation) {
             self.servers
@@ -132,6 +139,8 @@ impl<'a> Scene<'a> {
         Some(&self.history.events[place.ok()?])
     }
 
+    /// Returns whether the history has enough operations of this key to diagnose it. An excerpt may
+    /// not.
     pub fn examines_key(&self, key: &Value) -> bool {
         self.scope.is_none_or(|scope| scope.keys.contains(key))
     }
@@ -141,7 +150,8 @@ impl<'a> Scene<'a> {
         let Outcome::Ok(value) = &read.outcome else {
             return false;
         };
-        (*value != Value::Null || self.nil == Nil::Initial) && self.examines(read)
+        let is_value_known = *value != Value::Null || self.nil == Nil::Initial;
+        is_value_known && self.examines(read)
     }
 
     fn examines(&self, read: &Operation) -> bool {
@@ -176,18 +186,21 @@ impl<'a> Scene<'a> {
     /// stopped serving. Those nodes then cannot be ahead of it.
     pub fn has_taken_over(&self, node: &str) -> bool {
         let mut retired = self.servers.iter().filter(|(_, serves)| !**serves);
-        retired.all(|(other, _)| self.last_writes.get(node) > self.last_successes.get(other))
+        retired.all(|(other, _)| {
+            self.last_write_events.get(node) > self.last_success_events.get(other)
+        })
     }
 
-    /// Returns whether a fault of another tool may be in place during a read. The end of such a
-    /// fault can only be guessed from the names of its events. So the read must follow all of them,
-    /// and the last one must have an end.
+    /// Returns whether a read in an imported history, such as one from Jepsen, may have met a
+    /// fault. The ends of such faults can only be guessed from the names of their events. So a read
+    /// is known to be clear of them only if it began after the last one had ended.
     pub fn may_be_under_fault(&self, read: &Operation) -> bool {
         // Only Tribunal's own faults have an id.
         let Some(last) = self.faults.last().filter(|it| it.id.is_none()) else {
             return false;
         };
-        last.time.is_empty() || self.time_of(read).start < last.time.end
+        let has_no_known_end = last.time.is_empty();
+        has_no_known_end || self.time_of(read).start < last.time.end
     }
 
     pub fn has_shards(&self, node: &str) -> bool {
@@ -214,11 +227,11 @@ impl<'a> Scene<'a> {
         begun.filter(move |it| it.time.end >= time.start)
     }
 
-    /// Returns whether a node has had the time to catch up before a read: since `written`, and
-    /// since any fault.
+    /// Returns whether a node has had the time to catch up before a read. That needs
+    /// `CATCH_UP_TIME` without a fault since the time `written`.
     pub fn has_rested(&self, read: &Operation, written: u64) -> bool {
         let time = self.time_of(read);
         let rest = time.start.saturating_sub(CATCH_UP_TIME.as_nanos() as u64)..time.end;
-        self.ends_at_rest || written < rest.start && self.faults_during(rest).next().is_none()
+        self.ends_at_rest || (written < rest.start && self.faults_during(rest).next().is_none())
     }
 }

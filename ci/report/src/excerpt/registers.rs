@@ -1,8 +1,17 @@
-//! The excerpt of a long history of registers, which the diagnosis examines in place of the whole.
-//! It has the failing keys, or a part of one that is too long.
+//! Cuts a long history of registers down to an excerpt. The checker works on a packed history. The
+//! *diagnosis*, which names the anomalies for the report, needs ordinary events, and these would
+//! not fit into memory. An excerpt has:
 //!
-//! *Background* operations, such as the writes whose values were read, only give context. They are
-//! never reported as wrong.
+//! 1. The key of the checker's counterexample (the `Witness`). If that is too long, it has the
+//!    operations around the violation and at the end; see `LongKey`.
+//! 2. As many other failing keys as fit.
+//! 3. A few operations of other keys, such as the last ones of each node.
+//!
+//! A cut key also keeps some *background* operations, such as the writes whose values were read.
+//! They only give context, and are never reported as wrong. The `Scope` lists them, and the keys
+//! that the excerpt has.
+//!
+//! A `Pair` is one operation: the positions of its invocation and its completion.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -45,7 +54,7 @@ pub fn of_registers(
     let mut scope = Scope::default();
     let keys = packed.keys();
     let of_witness = keys.iter().position(|key| *key == witness.key);
-    let mut pairs = Vec::from_iter(
+    let mut of_main_key = Vec::from_iter(
         all.clone()
             .filter(|pair| Some(packed.key_number(pair.invoked)) == of_witness),
     );
@@ -53,16 +62,17 @@ pub fn of_registers(
 
     let mut others = last_of_each_node(packed);
     others.extend(misplaced_writes(packed, witness).into_iter().flatten());
-    if pairs.len() > room {
+    if of_main_key.len() > room {
+        // These operations must survive the cut, if they are on that key.
         let mut named = named_by(witness);
         named.extend(others.iter().map(|pair| packed.index(pair.invoked)));
-        pairs = LongKey::new(packed, &pairs, witness, room).cut(&named, &mut scope);
+        of_main_key = LongKey::new(packed, &of_main_key, witness, room).cut(&named, &mut scope);
     }
 
     let is_chosen = choose_other_keys(packed, failing_keys, room, &mut scope);
     others.extend(all.filter(|pair| is_chosen[packed.key_number(pair.invoked)]));
     Excerpt {
-        history: Cow::Owned(packed.excerpt(pairs.into_iter().chain(others))),
+        history: Cow::Owned(packed.excerpt(of_main_key.into_iter().chain(others))),
         scope: Some(scope),
     }
 }
@@ -99,6 +109,8 @@ impl KeySummary {
         summaries
     }
 
+    /// Returns whether the key's last read ended after its last acknowledged write, and returned
+    /// another value.
     fn may_lack_last_write(&self, packed: &PackedHistory) -> bool {
         let Some((read, write)) = self.last_read.zip(self.last_write) else {
             return false;
@@ -170,7 +182,7 @@ fn end_of(pair: Pair) -> u32 {
 }
 
 /// Returns the operations that show which nodes still serve, and when the writes ended: for each
-/// node, name and outcome, the last to begin and the last to end.
+/// node, function (such as `read`) and outcome, the last to begin and the last to end.
 fn last_of_each_node(packed: &PackedHistory) -> Vec<Pair> {
     let mut last = FxHashMap::default();
     for &pair in packed.pairs() {
@@ -251,11 +263,13 @@ impl<'a> LongKey<'a> {
                 }
             }
         }
+        // Drop the background operations that are examined anyway, and duplicates. Record the
+        // others in the scope, whose `insert` is false for a duplicate.
         background.retain(|pair| {
-            examined
+            let is_examined = examined
                 .binary_search_by_key(&pair.invoked, |it| it.invoked)
-                .is_err()
-                && scope.background.insert(index_of(pair))
+                .is_ok();
+            !is_examined && scope.background.insert(index_of(pair))
         });
 
         let kept = [examined, background].concat();
@@ -280,9 +294,12 @@ impl<'a> LongKey<'a> {
         values
     }
 
-    /// Returns the writes of a gap that a diagnosis needs: for each name and outcome, the last two
-    /// of each value that was read, and of all other values together. A diagnosis asks for the
-    /// latest source of a value, and whether there is another.
+    /// Returns the writes that stand for a gap before a stretch. A diagnosis asks for the latest
+    /// source of a value that was read, and whether there is another. So two writes of each such
+    /// value are enough: the one that ended last, and one more.
+    ///
+    /// All values that were not `read` count as one value. Writes are kept separately for each
+    /// function and outcome.
     fn last_writes(&self, gap: Range<usize>, read: &FxHashSet<Value>) -> Vec<Pair> {
         let mut last = FxHashMap::default();
         for &pair in &self.pairs[gap] {
@@ -295,6 +312,7 @@ impl<'a> LongKey<'a> {
             let is_refused =
                 call.f == "cas" && end.kind == Kind::Ok && *end.value == Value::Bool(false);
             let class = (call.f, end.kind, is_refused, read.get(written_by(&call)));
+            // Make this write the second one, and promote it if it ended later than the first.
             let [latest, other] = last.entry(class).or_insert([pair; 2]);
             *other = pair;
             if end_of(pair) > end_of(*latest) {
