@@ -1,6 +1,8 @@
-//! The interface between the harness and a system: how to start a node, whether it is ready, which
-//! node leads, and how to perform one operation. Built-in and third-party systems use the same
-//! interface.
+//! The interface between the harness of `tribunal run` and a system under test: how to start a
+//! node, whether it is ready, which node leads, and how to perform one operation.
+//!
+//! [`System`] is the main trait. The built-in systems implement it, and so does `ManifestSystem`,
+//! for any third-party system with a manifest. The other types here are its arguments and results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -222,12 +224,17 @@ impl Default for NodeTimeouts {
 /// write to disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CrashPlace<'a> {
-    /// The kind of output: `send`, `answer`, `early-send`, `early-answer`, `persist` or
-    /// `persist-asked`.
+    /// The kind of output:
+    ///
+    /// - `send`, `answer`: a message to a peer, or a response to a client.
+    /// - `early-send`, `early-answer`: the same, but only if it leaves before an earlier write to
+    ///   disk is durable.
+    /// - `persist-asked`, `persist`: a write to disk, before any data is written, or once it is
+    ///   durable.
     pub after: &'a str,
     /// The kind of message or record, if it matters.
     pub of: Option<&'a str>,
-    /// The number of the output, from 1, counted from the request.
+    /// The number of the matching output: 1 for the first after the node was asked to crash.
     pub ordinal: u64,
 }
 
@@ -297,6 +304,22 @@ pub trait StartChanges: Send + Sync {
 }
 
 /// A kind of system under test.
+///
+/// Only `name`, `command`, `status` and `client` are required. The defaults of the other methods
+/// mean that the system lacks the feature. A run uses the methods in these phases:
+///
+/// | phase | methods |
+/// |---|---|
+/// | planning | `capabilities`, `ports`, `stack`, `is_elsewhere`, `patience` |
+/// | preparing the folders | `prepare`, `prepare_commands` |
+/// | starting | `command`, `manners`, `status`, `setup_commands`, `start_clients`, `end_first_start` |
+/// | the load | `client`, `gives_up` |
+/// | faults | `crash_at`, `administer`, `deed`, `damageable`, `maintenance_command`, `versions`, `start_changes`, `member_commands` |
+/// | the verdict | `digest_command`, `unreadable_answer`, `troubles` |
+///
+/// Some names are older than their meaning, and stay because users' programs implement them:
+/// `manners` are a process's options, `patience` is time limits, and a `deed` is an administrative
+/// command.
 pub trait System: Send + Sync {
     /// The system's name on the command line.
     fn name(&self) -> &str;
@@ -366,8 +389,8 @@ pub trait System: Send + Sync {
         Box::pin(async { Err(ClientError::NotSupported) })
     }
 
-    /// The time within which a failed node is suspected in a cluster of this size, if nodes report
-    /// their suspects.
+    /// For a system with a failure detector, the time within which a failed node is suspected in a
+    /// cluster of this size.
     fn detects(&self, nodes: NodeNumber) -> Option<DetectionBound> {
         let _ = nodes;
         None
@@ -436,15 +459,14 @@ pub trait System: Send + Sync {
         self.damageable()
     }
 
-    /// Returns the manifest's command for an administrative action (a *deed*) on a node, if there
-    /// is one.
+    /// Returns the manifest's command for an administrative action on a node, if there is one.
     fn deed(&self, deed: AdminCommand<'_>, plan: &NodePlan) -> Option<CommandLine> {
         let _ = (deed, plan);
         None
     }
 
-    /// Returns whether the manifest's fault with this name is installed on each target node, rather
-    /// than once for the whole cluster.
+    /// Returns whether the user's own fault with this name, from `[fault.NAME]`, is installed on
+    /// each target node, rather than once for the whole cluster.
     fn is_of_nodes(&self, fault: &str) -> bool {
         let _ = fault;
         false
@@ -466,8 +488,9 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
-    /// Starts the programs of the clients, so that their mistakes show before any node starts. They
-    /// may need the files that [`System::prepare_commands`] have created. Errors are for the user.
+    /// Starts the programs of the clients, so that their mistakes show before the first operation.
+    /// They may need the files that [`System::prepare_commands`] have created. Errors are for the
+    /// user.
     fn start_clients(&self) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async { Ok(()) })
     }
@@ -578,9 +601,12 @@ pub enum Completion {
 pub(crate) const TIMED_OUT: &str = "timed out";
 
 impl Completion {
-    /// Returns whether the operation failed because no response came. Such a failure is not a
-    /// refusal: a client can know that a transaction will never commit, although the node may
-    /// simply hang.
+    /// Returns whether the operation failed because no response came.
+    ///
+    /// A timeout usually leaves the outcome unknown, and is an `Info`. But sometimes the client
+    /// knows better: if a transaction times out before its commit is sent, it can never commit.
+    /// That is a `Fail`. The harness must still tell it from an error that the node has reported,
+    /// because this node may simply hang.
     pub fn is_timeout(&self) -> bool {
         matches!(self, Completion::Fail(why) if why.contains(TIMED_OUT))
     }

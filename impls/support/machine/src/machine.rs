@@ -1,10 +1,17 @@
-//! State machines, their inputs and outputs, and the guarantees of every host.
+//! The interface between a protocol and the code that runs it.
 //!
-//! A state machine takes an [`Input`] and returns [`Output`]s, in order. It has no clock,
-//! randomness, files or sockets: everything it needs from them arrives as an input. Its state is
-//! ordered and derives `Hash` and `Eq`, so that millions of states can be stored, compared and
-//! replayed. Its *host* delivers the inputs and carries out the outputs. A *persist* is a request
-//! to write records to disk.
+//! A protocol is written once, as a [`Machine`]: the state machine of one node. It takes an
+//! [`Input`] and returns [`Output`]s, in order. It has no clock, randomness, files or sockets:
+//! everything it needs from them arrives as an input. Its state is ordered and derives `Hash` and
+//! `Eq`, so that millions of states can be stored, compared and replayed.
+//!
+//! Its *host* delivers the inputs and carries out the outputs. There are three hosts: a search of
+//! the model checker, a random simulation, and a real server.
+//!
+//! A *persist* is a request to write records to disk; a server appends them to its *journal*. A
+//! persist is *outstanding* until it is durable. A *session* is a connection between two nodes,
+//! which delivers in order until it breaks. Only a state machine with [`Channel::Fifo`] sees
+//! sessions.
 //!
 //! # What a host promises
 //!
@@ -24,11 +31,10 @@
 //!
 //! # The model is never kinder than the server
 //!
-//! A state machine runs on three hosts: a search, a simulation and a server. Everything that it can
-//! observe of its host is the same on all three, or harsher in the first two. Anything new that a
-//! host shows to a state machine needs a line below, and a test in
-//! `impls/support/systems/tests/hosts/`. That test runs one protocol on all three hosts, and
-//! compares its observations.
+//! Everything that a state machine can observe of its host is the same on all three hosts, or
+//! harsher in a search and a simulation. Anything new that a host shows to a state machine needs a
+//! line below, and a test in `impls/support/systems/tests/hosts/`. That test runs one protocol on
+//! all three hosts, and compares its observations.
 //!
 //! ## The same on all three
 //!
@@ -40,7 +46,7 @@
 //! | responses | A client hears only the node that it asked, only its first response, and none after that node has restarted. |
 //! | a message to the node itself | It arrives like any other. |
 //! | a message before its session is reported as up | With [`Channel::Fifo`], it is lost. |
-//! | links that are [assumed](crate::Assumption) to be reliable | No message arrives twice, and none is lost between nodes that have never crashed. No session is reported. |
+//! | links that are [assumed](crate::Assumption) to be reliable | No message arrives twice, and none is lost between nodes that have never crashed. The state machine gets no [`Input::Link`]. |
 //! | the size of the cluster | It is one of those that the machine assumes. |
 //! | a cancelled timer | It never expires. |
 //! | the origin of a [`Clock`] | If the machine uses clocks, it is not 0, and differs between nodes. |
@@ -61,7 +67,7 @@
 //! |---|---|---|---|
 //! | the network | TCP, with the faults of a run | every loss, copy and order that the [`Channel`] allows | random losses, copies and orders |
 //! | reliable links after a crash | lose the messages to and from the process that has ended | may lose any message from or to that node | may lose those messages, at random |
-//! | a free [choice](crate::choices) | is random | takes each case | is random |
+//! | a free [choice](crate::choices) that the protocol leaves to its host, such as a vote to commit or abort | is random | takes each case | is random |
 //! | timers | expire after the length of their [`Span`] | expire at any time | have random lengths, and can be late |
 //! | a persist | is durable after an fsync | is durable at once, or in a later step | takes a random time |
 //! | a crash | ends the process; a power failure loses unsynced records | comes between any two steps, and loses any tail of the unsynced records | can also come between two messages of one step |
@@ -260,13 +266,17 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
     /// Handles one input, and pushes the outputs in order.
     fn step(&mut self, context: Context<'_, Self>, input: Input<Self>, outputs: &mut Outputs<Self>);
 
-    /// Drops the `count` oldest entries of the state machine's list of outstanding persists, and
-    /// changes nothing else.
+    /// An optional hook that lets a search skip steps.
     ///
-    /// A search can save steps if handling [`Input::Persisted`] only drops these entries, which the
-    /// host checks. A persist may then complete in the step that requested it. A search uses that
-    /// shortcut only for a system that declares that none of its properties can notice it
-    /// (`VOUCHES_FOR_REDUCTIONS`). A state machine without such a list keeps the default.
+    /// Some state machines keep a list of their outstanding persists. Raft does, to know how much
+    /// of its log is durable. Such a state machine drops the `count` oldest entries of that list
+    /// here, and changes nothing else. All others keep the default.
+    ///
+    /// The search calls this on a copy of the state machine, and gives [`Input::Persisted`] to
+    /// another copy. If the two end up equal and there is no output, the end of the persist is mere
+    /// bookkeeping. The search may then complete the persist in the step that requested it. It does
+    /// so only if the system declares that none of its properties can notice that shortcut
+    /// (`VOUCHES_FOR_REDUCTIONS`).
     fn forget_outstanding(&mut self, count: usize) {
         let _ = count;
     }
@@ -283,17 +293,20 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         Vec::new()
     }
 
-    /// Returns whether a message of a node to itself stands for a client's copy of a request. A
-    /// model's network duplicates only messages between nodes, so a node sends itself the request
-    /// to let it arrive twice. A model delivers such a message only as a duplicate.
+    /// Returns whether `message` is a second copy of a client's request.
+    ///
+    /// A model's network duplicates only messages between nodes. To let a request arrive twice, the
+    /// node that receives it sends itself a copy as a message. The model recognises the copy by
+    /// this method, and delivers it only as one of the duplicates that its bounds allow.
     #[doc(hidden)] // for stateright's actors
     fn is_repeated_request(message: &Self::Message) -> bool {
         let _ = message;
         false
     }
 
-    /// Returns whether further damage could lose data, such as before a repair is complete. While
-    /// that is true, no disk may be damaged.
+    /// Returns whether the node may still be repairing damaged data (see [`Machine::damage`]).
+    /// Further damage could then destroy the last copy. So no disk may be damaged while this is
+    /// true.
     fn repairs(&self, config: &Self::Config) -> bool {
         let _ = config;
         false
@@ -305,7 +318,9 @@ pub trait Machine: Clone + Eq + Hash + Debug + Send + Sync + 'static {
         None
     }
 
-    /// Returns how a host must treat the node if its folder may replace a lost one.
+    /// Returns how a host must treat a node that starts with an empty data folder. The node cannot
+    /// tell whether it is new or has lost its data. Only its peers can, so the host may have to
+    /// refuse clients until a peer has accepted the node.
     #[doc(hidden)] // for the built-in protocols
     fn folder_guard(config: &Self::Config) -> FolderGuard {
         let _ = config;

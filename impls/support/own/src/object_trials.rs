@@ -1,5 +1,12 @@
-//! Tries calls on an object by itself, without any protocol, to learn whether it blocks, grows or
-//! is used up. Behaviour of the object itself must not count as a protocol's mistake.
+//! Learns how a protocol's `Object` behaves, by trying calls on it without any protocol.
+//!
+//! The object is the sequential specification of the service, such as a register or a lock. Some
+//! objects block, grow, or can be used only once. A client that waits for a held lock, or a list
+//! that gets longer, must not count as the protocol's mistake. The author declares none of this, so
+//! the functions here find it out.
+//!
+//! They use the object's *changes*: the numbered sample calls `O::change(0)`, `O::change(1)` and so
+//! on, which modify it.
 
 use tribunal_search::content_size;
 
@@ -28,14 +35,21 @@ pub(crate) fn can_block<O: Object>(calls: &[O::Call]) -> bool {
     blocks_after(calls) || calls.chunks(1).any(blocks_after)
 }
 
-/// Returns whether a run needs one fresh instance of the protocol after another. That is so if the
-/// object has no read, so that probing the cluster would change it, or if it would soon be used up.
+/// Returns whether a run needs one fresh *instance* of the protocol after another: a new cluster
+/// within the same processes. There are two reasons:
+///
+/// - The object has no read. A run sends calls to find out whether the cluster serves, and those
+///   would then change the object under test.
+/// - The object is soon used up, so the rest of the run would test nothing.
+///
+/// An object with `IS_LASTING` is known to have neither problem, for example because a run can move
+/// on to new keys.
 pub(crate) fn needs_instances<O: Object>() -> bool {
     !O::IS_LASTING && (O::read().is_none() || is_used_up::<O>())
 }
 
-/// Returns whether the first few changes leave the object in a state that no later one changes, as
-/// a decision does.
+/// Returns whether the first few changes leave the object in a state that no later one modifies. An
+/// example is consensus on a single value, once that is decided.
 fn is_used_up<O: Object>() -> bool {
     let changes = Vec::from_iter((0..REPETITIONS as u64).map(O::change));
     let (first, later) = changes.split_at(REPETITIONS / 4);
@@ -50,9 +64,11 @@ fn is_used_up<O: Object>() -> bool {
     settled != O::State::default() && later.chunks(1).all(changes_nothing)
 }
 
-/// Returns the number of the first change whose name differs from those of the first two, which
-/// most searches have.
+/// Returns the number of the first change that is another kind of operation than changes 0 and 1:
+/// the first `remove`, say, if those are both `add`. Most searches have only two changes, and would
+/// never try it. So a check adds searches that begin at this number.
 pub(crate) fn first_of_other_kind<O: Object>() -> Option<u8> {
+    // `say` encodes a call as in a history, where `f` is the operation's name.
     let name = |number: u8| O::say(&O::change(number.into())).f;
     let usual = [name(0), name(1)];
     (2..REPETITIONS as u8).find(|number| !usual.contains(&name(*number)))
@@ -62,7 +78,8 @@ pub(crate) fn first_of_other_kind<O: Object>() -> Option<u8> {
 /// appends. That may first need one of the `earlier` calls, such as the one that creates the list.
 pub(crate) fn grows_with<O: Object>(calls: &[O::Call], earlier: &[O::Call]) -> bool {
     let grows_after = |prefix: &[O::Call]| {
-        // Concurrent calls take effect in any order, so a removal may not make up for an addition.
+        // Also repeat each call by itself. An addition and a removal cancel out in this order, but
+        // concurrent calls can take effect in any order.
         let mut sequences = calls.chunks(1).chain([calls]);
         sequences.any(|sequence| grows_in_order::<O>(prefix, sequence))
     };

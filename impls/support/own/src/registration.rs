@@ -1,3 +1,16 @@
+//! Registers a `Protocol` with the command line, so that `check`, `simulate` and `run` find it by
+//! name.
+//!
+//! The commands keep all systems in one list, so they cannot be generic over the protocol. A
+//! `Registration` therefore holds function pointers that have the protocol's type built in.
+//!
+//! The clients' operations come from the protocol's *object*: its sequential specification, such as
+//! a register. A *call* is an operation on the object. The object's author supplies a numbered list
+//! of sample calls that modify it, its *changes*.
+//!
+//! Items that are marked "for the program" are public only for the crates of the `tribunal`
+//! command. They are not meant for users.
+
 use std::any::TypeId;
 
 use tribunal_checker::Spec;
@@ -28,18 +41,22 @@ pub struct Registration {
     pub server: &'static BuiltIn,
     /// The operations that clients ask for.
     pub asks: ClientCalls,
-    /// The server for `run`, if a run needs a series of fresh instances of the protocol.
+    /// The server that `run` uses instead for a short-lived protocol. An election, or consensus on
+    /// one value, soon has nothing more to do. So this server runs one *instance* after another: a
+    /// new cluster within the same processes.
     #[doc(hidden)] // for the program
     pub instance_server: Option<&'static BuiltIn>,
-    /// Lists the protocol's own properties.
+    /// Lists the properties that the protocol's author has written, without the checks of responses
+    /// that every protocol gets.
     #[doc(hidden)] // for the program
     pub own_properties: fn() -> Vec<ObservedProperty>,
-    /// Checks the protocol's own properties on a run.
+    /// Checks those properties on the steps that the nodes have recorded in a run.
     #[doc(hidden)] // for the program
     pub check_run: RunCheck,
     /// True if the system is only a model. `server` and `asks` are then placeholders.
     #[doc(hidden)] // for the program
     pub is_only_model: bool,
+    /// Tells protocols with the same name apart.
     protocol: TypeId,
 }
 
@@ -47,9 +64,9 @@ pub struct Registration {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct ClientCalls {
-    /// Returns the call with this number, which changes something.
+    /// Returns the object's change with this number, from 0.
     pub change: fn(u64) -> EncodedCall,
-    /// Returns the first change with every string in it replaced by this text; `None` if it has no
+    /// Returns change 0 with every string in it replaced by this text; `None` if it has no
     /// strings to replace. A run builds calls with large values in this way.
     pub change_with: fn(&str) -> Option<EncodedCall>,
     /// Returns the call that only reads, if there is one.
@@ -63,8 +80,8 @@ pub struct ClientCalls {
     /// The kind of clients: none, or clients whose responses are checked or unchecked.
     #[doc(hidden)] // for the program
     pub clients: Clients,
-    /// Returns the call that only starts an instance. Present if each key of a run is an instance
-    /// of the protocol.
+    /// Present if the protocol has an `instance_server`. The key of a call then names its instance.
+    /// This returns a call that starts the instance of its key, and does nothing else.
     #[doc(hidden)] // for the program
     pub start_instance: Option<fn() -> EncodedCall>,
 }

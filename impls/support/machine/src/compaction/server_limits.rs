@@ -1,5 +1,9 @@
-//! The functions of release 0.6.0, which had no lowered limits. They use the limits of a server, and
-//! no built-in state machine calls them.
+//! Two public functions of release 0.6.0, kept so that users' programs still compile. No built-in
+//! state machine calls them.
+//!
+//! Their successors end in `_within`, and take [`Limits`]: the size from which a store counts as
+//! large, and the number of keys that a step copies into a snapshot. A model passes tiny values, so
+//! that a search reaches this code. The functions here pass the default, which a server uses.
 
 use super::{Compactor, is_large_within};
 use crate::limits::Limits;

@@ -1,4 +1,4 @@
-//! Actors that were written for stateright, as protocols.
+//! Runs actors that were written for stateright as Tribunal protocols.
 //!
 //! Such actors get `check`, `simulate` and `run` without any change. Create a crate with
 //! `tribunal protocol new NAME`, add `stateright = "0.31"`, and register them in `main`:
@@ -12,11 +12,14 @@
 //! Messages and the `Storage` must implement `Serialize` and `Deserialize`, since they are sent and saved.
 //! Actors have no `--bug`, so register each variant under a name of its own.
 //!
-//! | the actor | the protocol |
+//! Each table below says what a notion of stateright becomes in Tribunal. The first applies to all
+//! actors:
+//!
+//! | in stateright | in Tribunal |
 //! |---|---|
 //! | `Id` 0, 1, … | the nodes n1, n2, … |
-//! | `save` | the last saved value. Only later messages wait for it, so save before you send |
-//! | `set_timer` | a timer whose duration is ignored. An empty range, such as `model_timeout()`, means a retry, and any other an election timeout |
+//! | `save` | a write to disk that replaces the last saved value. Only later messages wait for it, so save before you send |
+//! | `set_timer` | a timer whose length Tribunal chooses. With an empty range, such as `model_timeout()`, it has the length of a retry. With any other, it has a random length, like an election timeout |
 //! | `choose_random` | a timer for each choice, of which the first to expire wins |
 //!
 //! # Any actors
@@ -27,16 +30,17 @@
 //! }
 //! ```
 //!
-//! Each actor of the model is a node, and there are no other clients.
+//! Each actor of the model is a node, and there are no other clients. Tribunal calls your function
+//! with each number from 1 to 9, and uses the models that have exactly that many actors.
 //!
-//! | the `ActorModel` | the protocol |
+//! | in the `ActorModel` | in Tribunal |
 //! |---|---|
-//! | the numbers from 1 to 9 for which it has that many actors | [`Assumption::Nodes`](crate::Assumption::Nodes) |
+//! | the numbers of actors for which you build a model | the allowed cluster sizes, [`Assumption::Nodes`](crate::Assumption::Nodes) |
 //! | a network that neither loses nor repeats; an ordered one | reliable links; ordered links |
 //! | `max_crashes` of 0 | no crashes |
 //! | the messages of `init_network` | their senders send them at each start |
 //! | `always`, `sometimes` | an invariant, a goal |
-//! | `eventually` | a property [of the end](crate::Property::in_the_end), so it must stay true |
+//! | `eventually` | a property that holds [in the end](crate::Property::in_the_end), once faults have stopped; so it must stay true |
 //! | `within_boundary` | a search stops there; simulations and runs go on, but check no state beyond it |
 //! | `record_msg_in`, `record_msg_out` | an error, since no node has the history: use one of the other macros |
 //!
@@ -51,21 +55,27 @@
 //! actor from its [`Id`] and those of all other servers. Its messages are
 //! `RegisterMsg<u64, char, YourMessage>`, as for stateright's `RegisterActor::Server`.
 //!
-//! | the actor | the protocol |
+//! | in stateright | in Tribunal |
 //! |---|---|
-//! | `Put` and `Get` | a request; one that the actor ignores is refused |
-//! | `PutOk` and `GetOk` | the answer, passed on to the node that has the request |
+//! | `Put` and `Get` | a client's request; one that the actor ignores is refused |
+//! | `PutOk` and `GetOk` | the response. Any server may send it; it reaches the client through the node that the client has asked |
 //! | the values `'A'`, `'B'`, … and the first value, by default `'\0'` | the numbers 1, 2, … and nil |
 //!
-//! In `check` and `simulate`, a request can arrive again, as a duplicate, unless links are reliable. With
-//! the setting `clients`, which they also try by themselves, a few clients send one request after the
-//! other. Such a client has the same [`Id`] at each request to the same node.
+//! In `check` and `simulate`, a request can arrive again, as a duplicate, unless links are
+//! reliable.
+//!
+//! By default, each request comes from a new client, with a new [`Id`]. An actor that keeps state
+//! for each client also needs clients that return. With the setting `clients`, which `check` and
+//! `simulate` also try by themselves, a few clients send one request after the other. Such a client
+//! has the same [`Id`] at each request to the same node.
 //!
 //! ## Progress
 //!
-//! Most actors never resend a message. So `check` and `simulate` expect no progress of them, and do
-//! not test *No Stuck State*. If yours does resend, implement [`ActorSystem`] in place of the macro,
-//! and register `tribunal::system::<ActorNode<Abd>>()`:
+//! Most actors never resend a message, so a lost message leaves a client waiting forever. `check`
+//! and `simulate` therefore expect no progress of them, and skip the deadlock check, *No Stuck
+//! State*. If yours does resend, implement [`ActorSystem`] in place of the macro, and register
+//! `tribunal::system::<ActorNode<Abd>>()`. Its `must_progress` says whether `core` connected nodes,
+//! out of `nodes`, must serve clients:
 //!
 //! ```ignore
 //! use tribunal::protocol::actor::{ActorNode, ActorSystem, Id};
@@ -86,9 +96,9 @@
 //! }
 //! ```
 //!
-//! An actor that promises no progress may serve only once, as single-decree Paxos does. So `run`
-//! starts one fresh instance of it after the other. With the promise, a run has a single cluster,
-//! which must serve again after each fault.
+//! An actor that promises no progress might serve only once, as single-decree Paxos does. So `run`
+//! starts one new cluster of it after the other, within the same processes. If the actor promises
+//! progress, a run has a single cluster, which must serve again after each fault.
 
 mod any;
 mod hosted;

@@ -1,6 +1,18 @@
-//! Wraps a consensus library as a `Protocol`. A library's node usually cannot be cloned or
-//! compared, so a state holds a digest and the inputs that led to it. The real node is kept in a
-//! pool, and rebuilt from the inputs if it is no longer there.
+//! Wraps a third-party consensus library, such as `raft` or `omnipaxos`, as a `Protocol`.
+//!
+//! A search must clone, hash and compare each node, and a library's node usually supports none of
+//! that. So the search stores a `HostedNode` instead: a digest, and the inputs that have led to it.
+//! The library's *real node* is kept in a pool of limited size, and a `Ticket` finds it there. If
+//! it has been evicted, it is rebuilt by replaying the inputs.
+//!
+//! Two states are equal if their digests are. The digest is a hash of one of two things:
+//!
+//! - All inputs so far. That is always right, but different orders of inputs never meet in one
+//!   state.
+//! - With the setting `fingerprint`, the node's *fingerprint*: a summary of its state, from a
+//!   function that the user writes. That merges many more states, but hides bugs if the summary
+//!   leaves something out. So `compare_nodes` tests it: two nodes with the same fingerprint must
+//!   react alike to an input.
 
 use std::fmt::{self, Debug};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -36,14 +48,18 @@ pub struct HostedNode<L: Library> {
     /// All inputs since the start, from which the node can be rebuilt. A server keeps none.
     history: Option<Arc<InputChain<Call<L>>>>,
     input_count: u64,
+    // The next four fields are copied from the real node, for the properties.
     leads: bool,
+    /// The number of log entries that the node has applied to `object`.
     decided: u64,
+    /// The voters, if the library can change them.
     voters: Option<Arc<[NodeId]>>,
+    /// The replicated data, such as a register.
     object: Arc<ObjectState<L>>,
-    /// The place of the real node, which the pool may have evicted.
+    /// Finds the real node in the pool, unless it has been evicted.
     ticket: Ticket,
-    /// Some inputs that this state has received, and that are therefore possible in it. The test of
-    /// fingerprints gives them to two nodes that should be equal.
+    /// Some inputs that the search has tried from this state, and that are therefore known to be
+    /// possible here. `compare_nodes` gives them to two nodes with the same fingerprint.
     pub(super) samples: Arc<InputSamples<L>>,
 }
 
@@ -77,8 +93,8 @@ impl<L: Library> HostedNode<L> {
         all.split_at(L::SETTINGS.len() + 2).0
     };
 
-    /// Returns bounds for a search in which each timeout is an election, and states are compared by
-    /// fingerprint.
+    /// Returns `bounds` with the two settings that keep a search small: `heartbeats=0`, so that
+    /// each timeout is an election instead of one tick, and `fingerprint=1`.
     pub fn within(bounds: Bounds) -> Bounds {
         let bounds = bounds.with_setting(Self::ALL_SETTINGS, HEARTBEATS.name, 0);
         bounds.with_setting(Self::ALL_SETTINGS, FINGERPRINT.name, 1)
@@ -115,6 +131,9 @@ impl<L: Library> HostedNode<L> {
         if is_refused {
             return self.ticket.give_back(live);
         }
+
+        // The node has a single timer. Each expiry is one tick of the library's clock, or without
+        // `heartbeats`, a whole timeout.
         let leader = live.library.leader();
         let is_tickless = host.setting(HEARTBEATS.name) == 0;
         let resets_timer = match &input {
@@ -131,6 +150,7 @@ impl<L: Library> HostedNode<L> {
             };
             host.set_timer((), span);
         }
+
         let digest = node_digest(&live, host.setup(), (self.digest, &input));
         let before = self.clone();
         // Only a model records the input: a process never returns to an earlier state, and may run
@@ -141,6 +161,7 @@ impl<L: Library> HostedNode<L> {
                 before: self.history.take(),
             }));
         }
+
         // An unchanged digest means that the input had no effect. Keep the earlier state, with its
         // shorter history.
         if digest == self.digest {
@@ -151,6 +172,7 @@ impl<L: Library> HostedNode<L> {
             *self = before;
             return self.ticket.give_back(live);
         }
+
         self.digest = digest;
         self.samples = Arc::default();
         self.input_count += 1;
@@ -260,9 +282,10 @@ impl<L: Library> Protocol for HostedNode<L> {
 
     /// Returns whether `core`, the nodes that are up and connected, must serve clients.
     fn must_progress(cluster: &Cluster<Self>, core: &[NodeId]) -> bool {
-        // If the voters can change, require more than half of them, rounded up, in every node's
-        // view. A change may be known only to some nodes, and another change may be under way.
-        // `believed` is a node's state in memory, even if it still waits for its disk.
+        // If the voters can change, a change may be known only to some nodes, so look at every
+        // node's list of voters. Another change may be under way too. So the running voters must
+        // still be a majority if one voter is added or removed: that takes 3 of 3, 3 of 4, or 4 of
+        // 5. `believed` is a node's state in memory.
         let mut nodes = cluster.nodes();
         nodes.all(|node| match &cluster.believed(node).voters {
             None => core.len() > cluster.size() / 2,
@@ -273,12 +296,14 @@ impl<L: Library> Protocol for HostedNode<L> {
         })
     }
 
-    /// Always false: libraries drop a proposal silently if a message is lost or the leader changes.
+    /// Lets a request stay unanswered, because libraries drop a proposal silently if a message is
+    /// lost or the leader changes.
     fn must_answer(_: &Cluster<Self>, _: &[NodeId]) -> bool {
         false
     }
 
-    /// Allows any growth, because the state of a library cannot be measured.
+    /// Turns off the check for a node whose state keeps growing, because the state of a library
+    /// cannot be measured.
     fn growth(_: &Setup) -> Growth {
         Growth::Anything
     }

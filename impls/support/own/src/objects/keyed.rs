@@ -1,3 +1,8 @@
+//! `Keyed<O>`: a map from keys to independent objects of the kind `O`.
+//!
+//! An `Object` is the sequential specification of a protocol's service, such as a register. Most of
+//! its methods here pick the state of the call's key, and pass the call on to `O`.
+
 use std::collections::BTreeMap;
 use std::marker::PhantomData;
 
@@ -42,8 +47,8 @@ fn at_key<S: Default + PartialEq, R>(
     answer
 }
 
-/// The number of the first sample call (`Object::change`) that uses the second key. One call in
-/// sixteen does, and it is the last of them.
+/// The index of the first sample call that uses key 1. `Object::change(n)` returns an object's
+/// `n`th sample call. Here, calls 15, 31, 47 and so on use key 1, and all others key 0.
 pub(crate) const OTHER_KEY: u8 = 15;
 
 impl<O: Object> Object for Keyed<O>
@@ -58,12 +63,14 @@ where
         at_key(state, call.key, |object| O::perform(object, &call.call))
     }
 
+    /// Like `perform`, on a replica, whose `setup` may turn on a seeded bug.
     fn perform_at(state: &mut Self::State, call: &KeyedCall<O::Call>, setup: &Setup) -> O::Return {
         at_key(state, call.key, |object| {
             O::perform_at(object, &call.call, setup)
         })
     }
 
+    /// Returns whether the call may have this response, and applies the call.
     fn allows(state: &mut Self::State, call: &Self::Call, returned: Option<&O::Return>) -> bool {
         at_key(state, call.key, |object| {
             O::allows(object, &call.call, returned)
@@ -79,6 +86,7 @@ where
         }
     }
 
+    /// The name and the description of the guarantee, such as linearizability.
     const PROMISE: (&'static str, &'static str) = O::PROMISE;
 
     const CLIENTS: Clients = O::CLIENTS;
@@ -97,8 +105,8 @@ where
         }
     }
 
-    /// Most changes use key 0, so that they conflict. One in sixteen uses key 1, which reads of key
-    /// 0 must not see.
+    /// Returns the sample call with this index. Most use key 0, so that they conflict. One in
+    /// sixteen uses key 1, which tests that reads of key 0 do not see it.
     fn change(number: u64) -> KeyedCall<O::Call> {
         let call = O::change(number);
         let key = u64::from(number % 16 == u64::from(OTHER_KEY));
@@ -110,7 +118,8 @@ where
     }
 
     const HAS_KEYS: bool = true;
-    /// A run moves on to new keys, so it needs no fresh instances of the protocol.
+    /// Some objects can be used only once, and a run must then start one new cluster after another.
+    /// With keys it need not, because it can move on to new keys.
     const IS_LASTING: bool = true;
 
     /// Encodes a call for a history, with its key.
@@ -141,6 +150,8 @@ where
 
 #[cfg(test)]
 mod tests {
+    /// Most items of `Object` have defaults. If `Keyed` forgot to pass a new one on, it would still
+    /// compile, and silently ignore the version of `O`. So compare the items in the two sources.
     #[test]
     fn every_item_of_an_object_is_passed_on() {
         let items = |source: &'static str, begin: &str| {

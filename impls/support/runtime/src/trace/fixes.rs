@@ -1,9 +1,14 @@
-//! Support for traces that were recorded before a fix of their protocol.
+//! Keeps the traces of earlier releases checkable after a protocol has changed.
 //!
-//! The recording node followed the rules of its own release, and today's rules would blame its
-//! runtime for the difference. So each fixed bug stays in the state machine. A trace records a
+//! A *trace* records a real node's inputs and outputs. To check the runtime, a *replay* feeds the
+//! inputs to the state machine again, and expects the same outputs and states. Any difference
+//! counts as a bug of the runtime.
+//!
+//! Say that a later release fixes a bug in the protocol. Its state machine then reacts differently
+//! to some inputs, and the replay of an old trace would wrongly blame the runtime. So each fixed
+//! bug stays in the state machine, behind a switch. A trace records a
 //! [`VERSION`](super::line::VERSION) each time that its node starts. If that version is older than
-//! the fix, the replay restores the bug. No comparison is skipped.
+//! the fix, the replay turns the switch on. An old trace is thus compared as strictly as a new one.
 
 use std::path::PathBuf;
 
@@ -11,12 +16,13 @@ use serde::Serialize;
 use tribunal_machine::NodeId;
 use tribunal_machine::later_bugs::LaterBug;
 
-/// A fix that has changed the outputs or the states of a released machine.
+/// A protocol's declaration of a fix that has changed its outputs or its states since a release.
 #[doc(hidden)] // for the built-in protocols
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fix {
     /// The switch that turns the fixed bug on again. It restores the earlier outputs and the
-    /// earlier hashes of states.
+    /// earlier hashes of states. `LaterBug` is the type of every switch that was added later than
+    /// the protocol's public configuration.
     pub bug: LaterBug,
     /// The first version of traces with the fix.
     pub since: u32,
@@ -24,7 +30,8 @@ pub struct Fix {
     pub about: &'static str,
 }
 
-/// A bug of an earlier release, and a step that today's machine takes differently because of its fix.
+/// A finding for the report: an old run has really hit a bug that has since been fixed. A replay
+/// with that `Fix` applied differs from the trace at this line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct FixedBug {

@@ -1,26 +1,39 @@
-//! The journal: all data that a node remembers.
+//! A server's data folder: a write-ahead log, the *journal*, with checkpoints.
+//!
+//! A state machine asks for a *persist*: a list of records that must become durable together. The
+//! journal appends each persist to a file. At a start, it applies all records in order, which
+//! rebuilds the state machine's durable state.
 //!
 //! ```text
-//!   checkpoint-0007   the fold of all earlier files
-//!   journal-0008      preamble, then one frame for each group commit
-//!   bulk-0007, -0008  bytes that the file with this number leaves out, since they may be damaged
+//!   checkpoint-0007   the durable state after all earlier files
+//!   journal-0008      a header, and then one frame for each group commit
+//!   bulk-0007, -0008  the bulk data of the file with the same number
 //!   incarnation       how often the node was started
 //!   members           the nodes that founded the cluster, and the addresses of later ones
 //!   folders           the random id of this folder, and those of the peers' folders
 //!   settings          the settings that the data depends on
 //! ```
 //!
-//! A frame contains the persists of one group commit, in order, under one checksum and one sequence
-//! number. A frame is atomic, so a crash keeps a prefix of the persists, each complete.
+//! A *frame* contains the persists of one group commit, in order, under one checksum and one
+//! sequence number. A frame is atomic, so a crash keeps a prefix of the persists, each complete.
 //!
-//! A node refuses to start with a damaged journal. So data that a protocol can repair from other
-//! nodes is kept apart, in the `bulk` files. The ids in `folders` let peers notice that a node has
-//! lost its data folder.
+//! A node refuses to start with a damaged journal. But some protocols can repair damaged data from
+//! other nodes. Such *bulk data* is kept apart, in files without checksums. The ids in `folders`
+//! let peers notice that a node has lost its data folder.
 //!
-//! A journal that exceeds its size is closed, and followed by an empty one. Another thread then
-//! folds the closed files into a checkpoint, which gets the number in between, while writes go on.
-//! Both are written under temporary names and renamed. Only then are the closed files deleted. So a
-//! start reads the newest checkpoint, and all journals from its number on.
+//! # Checkpoints
+//!
+//! The number in a file's name is its *generation*. When `journal-0008` above exceeds its size:
+//!
+//! 1. The node closes it, and continues in an empty `journal-0010`.
+//! 2. Another thread reads `checkpoint-0007` and `journal-0008`, and writes their result as
+//!    `checkpoint-0009`.
+//! 3. That thread deletes the files 0007 and 0008.
+//!
+//! Both new files are written under temporary names, and then renamed. So at any point, a start can
+//! read the newest checkpoint, and all journals from its number on.
+//!
+//! # Syncs
 //!
 //! If the previous process was killed before a sync, its data may be only in the page cache. So
 //! recovery syncs every file that it trusted, and the folders with their names, before the node
@@ -152,7 +165,8 @@ fn file_name(kind: &str, generation: u64) -> String {
     format!("{kind}-{generation:04}")
 }
 
-/// An open journal of machine `M`.
+/// An open journal of the state machine `M`. This is a typed wrapper of `DynJournal`, which servers
+/// use directly.
 pub struct Journal<M: Machine> {
     log: DynJournal,
     /// The state that the records have built, kept in memory.
